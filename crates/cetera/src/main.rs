@@ -21,6 +21,14 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
 }
 
+/// Runs before the allocator's own constructor, which would otherwise fault in two huge pages.
+// SAFETY: the section holds pointers to C functions. This one makes two system calls and needs no runtime.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
+#[unsafe(link_section = ".init_array.00100")]
+#[used]
+static DISABLE_HUGE_PAGES: extern "C" fn() = cetera_server::memory::pages::disable_huge_pages;
+
 fn main() {
     cetera_server::memory::set_purge(|force| mi_collect(force));
     cetera_config::set_commit(env!("CETERA_COMMIT"));
@@ -33,6 +41,10 @@ fn main() {
     let first = args.first().and_then(|word| word.to_str());
     // A link named `etcd` offers only etcd's subcommands.
     let word = first.filter(|word| name != "etcd" || cetera_proxy::knows(word));
+    // The client runs the user's commands, as in `lock NAME COMMAND`.
+    if name == "etcdctl" || word == Some("ctl") {
+        cetera_server::memory::pages::restore_huge_pages();
+    }
     let code = match word {
         _ if name == "etcdctl" => cetera_ctl::main(args),
         _ if name == "etcdutl" => {

@@ -155,7 +155,7 @@ pub(crate) fn start_with(
         nonce,
         now_ms: clock::now_ms(),
         checkpoint_log_bytes: machine.checkpoint_log_bytes,
-        wal: WalOptions { segment_bytes: machine.wal_segment_bytes, salt: nonce, ..WalOptions::default() },
+        wal: WalOptions { segment_bytes: machine.wal_segment_bytes, salt: nonce, max_bytes: wal_bytes_max() },
         log: RevLogOptions { segment_bytes: machine.log_segment_bytes },
         nospace_clear_below: config.nospace_alarm_clears.then(|| nospace_clear_below(config.quota_bytes)),
         unarchived: config.backup.is_some().then(unarchived_at_start),
@@ -310,6 +310,14 @@ fn first_start(config: &Config) -> Result<FirstStart, String> {
 
 fn test_override(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
+}
+
+/// Returns the write-ahead log's size limit. Each segment holds a descriptor, and a quarter of those are withheld from
+/// clients, so a low open-file limit lowers it.
+fn wal_bytes_max() -> u64 {
+    let WalOptions { segment_bytes, max_bytes, .. } = WalOptions::default();
+    let segments = crate::metrics::process::fd_limit().unwrap_or(u64::MAX) / 4;
+    segments.saturating_mul(segment_bytes).clamp(max_bytes / 4, max_bytes)
 }
 
 /// Returns the log to retain for the backup until the archive's position and the free disk space are known.

@@ -247,6 +247,11 @@ impl Frontend {
         inner.calls.is_empty() && inner.connections.is_empty()
     }
 
+    /// Returns whether [`Frontend::expire`] has nothing urgent to do before `at_ms`, unless input arrives.
+    pub(crate) fn is_quiet_until(&self, at_ms: u64) -> bool {
+        self.ledger.is_quiet() && self.inner.borrow().earliest_deadline_ms >= at_ms
+    }
+
     /// Ends calls that are past their deadline and, periodically, unary calls whose client has disconnected.
     pub(crate) fn expire(&self, now_ms: u64) {
         self.ledger.tick(now_ms);

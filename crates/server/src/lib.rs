@@ -15,6 +15,7 @@ pub mod faults;
 pub mod front;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
+mod heap;
 mod http;
 pub mod member;
 pub mod memory;

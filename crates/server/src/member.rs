@@ -39,6 +39,8 @@ use crate::versions;
 const START_POLL: Duration = Duration::from_millis(50);
 /// Interval between checks for a stopped node or a removed member.
 const NODE_POLL: Duration = Duration::from_millis(200);
+/// The interval for a sole member that is serving. No one can remove it, and its clients have nowhere else to go.
+const SOLE_MEMBER_POLL: Duration = Duration::from_secs(1);
 
 /// An event for [`Member::serve`].
 #[derive(Debug)]
@@ -221,7 +223,11 @@ impl Member {
         let is_terminal = self.config.log_format == log::Format::Terminal;
         let listeners: Vec<Description> = self.clients.iter().map(Bound::describe).collect();
         loop {
-            let poll = if fast_forward.is_done() { NODE_POLL } else { START_POLL };
+            let poll = match self.clients.is_empty() && self.running.handle.published().is_alone && removed.is_none() {
+                _ if !fast_forward.is_done() => START_POLL,
+                true => SOLE_MEMBER_POLL,
+                false => NODE_POLL,
+            };
             match events.recv_timeout(poll) {
                 Ok(MemberEvent::Stop(number)) => return Ok(Some(number)),
                 // Publishing fails only if the node has stopped, and `stop` reports why.

@@ -2,9 +2,10 @@
 //! the operating system so that the measurement falls again after a burst.
 
 mod cgroup;
+pub mod pages;
 
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,8 @@ use cetera_log as log;
 use cetera_services::NodeAccess as _;
 use cetera_services::budget::Budget;
 
+pub use crate::heap::set_purge;
+use crate::heap::{self, PURGE};
 use crate::metrics::process::{MEMORY, anonymous_bytes};
 use crate::node_thread::NodeHandle;
 
@@ -21,17 +24,15 @@ use crate::node_thread::NodeHandle;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval while less than half of the limit is in use, or there is no limit.
 const RELAXED_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// The intervals while the size is steady: below a quarter of the limit, and without a limit.
+const STEADY_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+const UNLIMITED_SAMPLE_INTERVAL: Duration = Duration::from_secs(3);
+/// The size is steady once this many samples in a row have changed by less than [`STEADY_BYTES`].
+const STEADY_SAMPLES: u64 = 5;
+const STEADY_BYTES: usize = 1 << 20;
 /// How long the member's own data must fill the limit before the first warning.
 const WARNING_DELAY: Duration = Duration::from_secs(3);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-
-static PURGE: OnceLock<fn(bool)> = OnceLock::new();
-
-/// Registers the function that makes the allocator return free memory to the operating system. If its argument is
-/// false, the allocator may keep recently freed memory.
-pub fn set_purge(purge: fn(bool)) {
-    PURGE.get_or_init(|| purge);
-}
 
 /// Returns the limit in bytes, and where it comes from.
 fn resolve(limit: MemoryLimit) -> (Option<usize>, String) {
@@ -69,13 +70,22 @@ pub(crate) fn monitor(node: NodeHandle, limit: MemoryLimit) -> std::io::Result<J
 fn run(node: &NodeHandle, budget: &Budget) {
     let limit = budget.limit().unwrap_or(usize::MAX);
     let mut warning = Warning::default();
-    let mut bytes = 0;
+    let (mut bytes, mut steady_samples) = (0, 0);
+    // Only the program sets `PURGE`. A member that is embedded in another one leaves its host's code alone.
+    let mut has_startup_code = PURGE.get().is_some();
     while !node.has_ended() {
         // The allocator purges only while it is in use, so an idle member would keep its peak size.
         if let Some(purge) = PURGE.get() {
             purge(bytes > limit / 4 * 3);
         }
-        bytes = anonymous_bytes().unwrap_or(0);
+        let before = std::mem::replace(&mut bytes, anonymous_bytes().unwrap_or(0));
+        steady_samples = if bytes.abs_diff(before) < STEADY_BYTES { steady_samples + 1 } else { 0 };
+        if steady_samples == STEADY_SAMPLES {
+            heap::settled();
+            if std::mem::take(&mut has_startup_code) {
+                pages::release_startup_code();
+            }
+        }
         budget.measured(bytes);
         if warning.is_due(budget.is_full(), Instant::now()) {
             log::warning!(
@@ -85,7 +95,12 @@ fn run(node: &NodeHandle, budget: &Budget) {
                 "hint" = "delete keys and compact, or give the member more memory and raise --memory-limit",
             );
         }
-        node.wait_for_end(if bytes < limit / 2 { RELAXED_SAMPLE_INTERVAL } else { SAMPLE_INTERVAL });
+        node.wait_for_end(match steady_samples >= STEADY_SAMPLES {
+            true if budget.limit().is_none() => UNLIMITED_SAMPLE_INTERVAL,
+            true if bytes < limit / 4 => STEADY_SAMPLE_INTERVAL,
+            _ if bytes < limit / 2 => RELAXED_SAMPLE_INTERVAL,
+            _ => SAMPLE_INTERVAL,
+        });
     }
 }
 

@@ -11,6 +11,7 @@ pub(crate) mod front;
 pub(crate) mod hour;
 pub(crate) mod latency;
 mod migration;
+pub(crate) mod pauses;
 mod probes;
 pub(crate) mod process;
 mod server;
@@ -281,6 +282,7 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: 
     metrics.watches.render(out);
     metrics.leases.render(out);
     metrics.applies.render(out);
+    pauses::render(out);
     let features = metrics_options.features.iter();
     let features = features.map(|(name, stage, on)| (format!("name=\"{name}\",stage=\"{stage}\""), u64::from(*on)));
     let help = "Whether or not a feature is enabled. 1 is enabled, 0 is not.";

@@ -20,12 +20,11 @@ mod notices;
 mod pacer;
 mod process;
 mod work;
-mod workers;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cetera_log::warning;
 use cetera_node::event::Event;
@@ -34,14 +33,16 @@ use cetera_node::shell::{Environment as _, Options, Stepper};
 use cetera_node::{Fatal, Node};
 use cetera_services::Logins;
 use cetera_storage::vfs::Vfs;
+use cetera_storage::vfs::background::{Activity, DISK};
 use cetera_storage::wal::{PrepareJob, Wal};
 
 use self::awake::Awake;
 pub use self::handle::{MailBox, NodeHandle};
 use self::log::Log;
 use self::process::Process;
-use self::work::Workers;
+use self::work::Pools;
 pub use self::work::{Work, WorkKind};
+use crate::heap::{TRIM_INTERVAL, trim_thread};
 use crate::peer::PeersHandle;
 pub use cetera_services::transport::INTERNAL_FRONTEND;
 
@@ -53,6 +54,19 @@ enum ShellJob {
     /// Checks whether a full write-ahead log can grow again.
     FindSpace,
     End,
+}
+
+impl ShellJob {
+    fn activity(&self) -> Option<Activity> {
+        match self {
+            Self::Node(Job::SyncLog(_) | Job::Checkpoint { .. }) => Some(Activity::Checkpoint),
+            Self::Node(Job::Rewrite(_)) => Some(Activity::Rewrite),
+            Self::Node(Job::RemoveSegments(_) | Job::RemoveOlder { .. }) => Some(Activity::FileRemoval),
+            Self::Node(Job::CatchUp(_) | Job::Quarantine(_)) => Some(Activity::Snapshot),
+            Self::Prepare(_) => Some(Activity::Preallocation),
+            _ => None,
+        }
+    }
 }
 
 pub struct NodeThreads {
@@ -111,24 +125,25 @@ pub struct NodeShell {
 }
 
 pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeThreads)> {
-    let (work, workers) = work::queues(shell.response_threads);
+    let work = Pools::new(shell.response_threads);
     let handle = NodeHandle::new(node.published(), work, shell.peers.clone(), shell.logins);
     let (jobs, job_queue) = mpsc::channel();
     let log = Arc::new(Log::new(shell.wal, shell.sync, jobs.clone()));
     let mut threads = NodeThreads { handle: handle.clone(), log: Arc::clone(&log), node: None, helpers: Vec::new() };
     let (reads, read_queue) = mpsc::channel();
-    let process =
-        Process { handle: handle.clone(), log, jobs, reads, peers: shell.peers, mailboxes: Vec::new(), repeater: None };
+    let process = Process {
+        handle: handle.clone(),
+        log,
+        jobs,
+        reads,
+        peers: shell.peers,
+        mailboxes: Vec::new(),
+        repeater: None,
+        stepped_at: Instant::now(),
+    };
     let options = Options { tick: Duration::from_millis(shell.tick_ms), reserve_bytes: shell.reserve_bytes };
     let stepper = Stepper::new(node, options, process.now());
-    match threads.start(
-        stepper,
-        process,
-        workers,
-        (job_queue, read_queue),
-        (shell.vfs, shell.checkpoints),
-        shell.stay_awake,
-    ) {
+    match threads.start(stepper, process, (job_queue, read_queue), (shell.vfs, shell.checkpoints), shell.stay_awake) {
         Ok(()) => Ok((handle, threads)),
         Err(error) => {
             threads.join_helpers();
@@ -142,12 +157,10 @@ impl NodeThreads {
         &mut self,
         stepper: Stepper,
         process: Process,
-        workers: Workers,
         (jobs, reads): (mpsc::Receiver<ShellJob>, mpsc::Receiver<Job>),
         files: (Arc<dyn Vfs>, PathBuf),
         stay_awake: bool,
     ) -> std::io::Result<()> {
-        workers.spawn(&self.handle, &mut self.helpers)?;
         let (vfs, checkpoints) = files.clone();
         let (handle, log) = (self.handle.clone(), Arc::clone(&self.log));
         self.spawn_helper("cetera-jobs", move || run_jobs(&jobs, &vfs, &checkpoints, &handle, &log))?;
@@ -173,7 +186,14 @@ impl NodeThreads {
 }
 
 fn run_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &Path, handle: &NodeHandle, log: &Log) {
-    for job in jobs {
+    loop {
+        trim_thread();
+        let job = match jobs.recv_timeout(TRIM_INTERVAL) {
+            Ok(job) => job,
+            Err(mpsc::RecvTimeoutError::Timeout) => continue,
+            Err(mpsc::RecvTimeoutError::Disconnected) => return,
+        };
+        let _running = job.activity().map(|activity| DISK.begin(activity));
         match job {
             ShellJob::Node(job) => {
                 let done = job.run(vfs, checkpoints);

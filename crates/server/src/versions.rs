@@ -28,6 +28,8 @@ use crate::proposer::{ProposeError, Proposer};
 /// etcd's `monitorVersionInterval`.
 const DECIDE_INTERVAL: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval once the cluster has this server's version.
+const SETTLED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The feature level requested at startup. It is 0 because a higher level prevents etcd members from joining; features
 /// raise the level on first use instead.
@@ -73,11 +75,14 @@ impl Monitor {
                 upgrade_permissions(&self.proposer);
                 next_upgrade = Instant::now() + DECIDE_INTERVAL;
             }
-            if published.cluster_version.is_empty() {
+            let is_settled = minor(&self.seen) == minor(VERSION) && published.downgrade_target.is_none();
+            // Writes copy the parts of the index that an old state still uses.
+            drop(published);
+            if self.seen.is_empty() {
                 // Clients wait for the first decision.
                 self.proposer.node.wait_for_change(POLL_INTERVAL);
             } else {
-                self.proposer.node.wait_for_end(POLL_INTERVAL);
+                self.proposer.node.wait_for_end(if is_settled { SETTLED_POLL_INTERVAL } else { POLL_INTERVAL });
             }
         }
     }

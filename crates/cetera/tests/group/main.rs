@@ -7,6 +7,8 @@ mod auth;
 mod auto;
 mod bootstrap;
 mod discovery;
+#[cfg(target_os = "linux")]
+mod footprint;
 mod history;
 #[cfg(feature = "fault-hooks")]
 mod hung_disks;

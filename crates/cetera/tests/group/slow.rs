@@ -1,5 +1,6 @@
 //! A slow request is told of in the log: by whom, for which keys, and what took the time.
 
+use cetera_testbed::calls::http_get;
 use serde_json::Value;
 
 use super::cluster;
@@ -32,4 +33,8 @@ fn a_slow_request_names_its_client_its_keys_and_the_disk() {
     assert_eq!((&trace["operation"], &trace["detail"]), (&"Put".into(), &"{put:<key:\"a key\" >}".into()), "{trace}");
     assert_eq!(line("request stats")["response type"], "/etcdserverpb.KV/Put");
     assert!(!member.log().contains("never told"));
+    let metrics = http_get(place.client.trim_start_matches("http://"), "/metrics").expect("a response");
+    let pause = "cetera_longest_pause_seconds{cause=\"disk\",stage=\"sync\"} ";
+    let seconds = metrics.lines().find_map(|line| line.strip_prefix(pause)?.parse::<f64>().ok());
+    assert!(seconds >= Some(0.4), "{seconds:?}");
 }

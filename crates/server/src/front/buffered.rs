@@ -18,12 +18,12 @@ use super::pings::Scanner;
 
 const GATHERED_BYTES_MAX: usize = 256 << 10;
 const TURN_BYTES_MAX: usize = 1 << 20;
-/// A larger buffer becomes the thread's [`Spare`] once it is empty.
+/// Up to this much output that the socket has not taken is copied out of the thread's [`Spare`].
 const RETAINED_BYTES_MAX: usize = 16 << 10;
 /// The largest write from `h2`: a default-size frame and its header.
 const FRAME_BYTES_MAX: usize = (16 << 10) + 9;
 
-/// A large buffer shared by a thread's connections. Allocating one per large response would cost more than filling it.
+/// A large buffer that a thread's connections borrow while they have output, so that an idle connection has none.
 pub(crate) type Spare = Rc<Cell<Vec<u8>>>;
 
 /// The connection task's half, which sends the buffer.
@@ -115,6 +115,9 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
                     self.out.drain(..self.sent);
                     self.sent = 0;
                 }
+                if self.out.len() - self.sent <= RETAINED_BYTES_MAX && self.out.capacity() >= GATHERED_BYTES_MAX {
+                    self.replace_buffer(self.out[self.sent..].to_vec());
+                }
                 return Poll::Pending;
             };
             let written = written?;
@@ -124,18 +127,24 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
             self.sent += written;
             self.sent_in_turn += written;
         }
-        self.sent = 0;
-        self.out.clear();
-        if self.out.capacity() > RETAINED_BYTES_MAX {
-            self.spare.set(std::mem::take(&mut self.out));
-        }
+        self.replace_buffer(Vec::new());
         // TLS may still have buffered data.
         Pin::new(&mut self.io).poll_flush(cx)
     }
 
-    /// Switches to a full-size buffer in one step once the output is large.
+    fn replace_buffer(&mut self, unsent: Vec<u8>) {
+        let mut buffer = std::mem::replace(&mut self.out, unsent);
+        self.sent = 0;
+        if buffer.capacity() >= GATHERED_BYTES_MAX {
+            buffer.clear();
+            self.spare.set(buffer);
+        }
+    }
+
+    /// Switches to a full-size buffer, unless only a little output is waiting for the socket.
     fn grow(&mut self, more: usize) {
-        if self.out.len() + more > RETAINED_BYTES_MAX && self.out.capacity() < GATHERED_BYTES_MAX {
+        let is_trickling = !self.out.is_empty() && self.out.len() + more <= RETAINED_BYTES_MAX;
+        if !is_trickling && self.out.capacity() < GATHERED_BYTES_MAX {
             let mut large = self.spare.take();
             large.reserve_exact(GATHERED_BYTES_MAX + FRAME_BYTES_MAX);
             large.extend_from_slice(&self.out);
@@ -227,6 +236,18 @@ mod tests {
             assert!(gathered.poll_send(&mut cx).is_pending());
             let held = gathered.0.borrow().out.len();
             assert!(held < 2 * GATHERED_BYTES_MAX + 6_000, "{held} bytes are held of {written}");
+        }
+    }
+
+    #[test]
+    fn a_connection_keeps_only_the_bytes_that_its_socket_has_not_taken() {
+        let (near, _far) = tokio::io::duplex(1_000);
+        let (gathered, mut protocol) = buffered(near, Spare::default());
+        let mut cx = Context::from_waker(std::task::Waker::noop());
+        for kept in [0, 200] {
+            assert!(Pin::new(&mut protocol).poll_write(&mut cx, &[7; 600]).is_ready());
+            assert_eq!(gathered.poll_send(&mut cx).is_ready(), kept == 0);
+            assert_eq!(gathered.0.borrow().out.capacity(), kept);
         }
     }
 

@@ -31,7 +31,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::intake::Intake;
 use self::pages::Pages;
-use super::buffered::{Gathered, buffered};
+use super::buffered::{Buffered, Gathered, buffered};
 use super::call::{CONNECTION_SHARE_BYTES, Call, reject, request_bytes};
 use super::http1::{ClientInfo, HttpService, Serving};
 use super::ledger::{Account, CALL_BYTES, Payload, Purpose};
@@ -79,27 +79,9 @@ pub(crate) async fn serve(
         client_info,
         unsent: Cell::new(0),
     });
-    let mut builder = h2::server::Builder::new();
-    builder
-        .initial_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .max_header_list_size(HEADER_LIST_BYTES_MAX)
-        .max_local_error_reset_streams(Some(ERROR_RESETS_MAX))
-        .max_send_buffer_size(CONNECTION_SHARE_BYTES)
-        .max_concurrent_reset_streams(LOCAL_RESETS_MAX)
-        .data_frame_budget(SMALL_FRAMES_BUDGET)
-        .max_pending_accept_reset_streams(EARLY_RESETS_MAX);
-    // As in grpc-go, 0 means unlimited.
-    if options.max_concurrent_streams > 0 {
-        builder.max_concurrent_streams(options.max_concurrent_streams);
-    }
     let (gathered, io) = buffered(io, Rc::clone(&frontend.spare));
-    let mut handshake = std::pin::pin!(builder.handshake::<_, Payload>(io));
-    let connected = std::future::poll_fn(|cx| {
-        let connected = handshake.as_mut().poll(cx).map(Result::ok);
-        if flush(&gathered, cx).is_err() { Poll::Ready(None) } else { connected }
-    });
-    let Some(mut connection) = connected.await else { return };
+    // The box keeps the handshake's state out of the task, which lives as long as the connection.
+    let Some(mut connection) = Box::pin(handshake(io, &gathered, &options)).await else { return };
     let ping_pong = connection.ping_pong().expect("taken once");
     let load = Rc::new(Load::default());
     let mut pings = Guard::new(options.keepalive_min_time);
@@ -160,6 +142,33 @@ pub(crate) async fn serve(
         ended
     })
     .await;
+}
+
+async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
+    io: Buffered<T>,
+    gathered: &Gathered<T>,
+    options: &Http2Options,
+) -> Option<h2::server::Connection<Buffered<T>, Payload>> {
+    let mut builder = h2::server::Builder::new();
+    builder
+        .initial_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .max_header_list_size(HEADER_LIST_BYTES_MAX)
+        .max_local_error_reset_streams(Some(ERROR_RESETS_MAX))
+        .max_send_buffer_size(CONNECTION_SHARE_BYTES)
+        .max_concurrent_reset_streams(LOCAL_RESETS_MAX)
+        .data_frame_budget(SMALL_FRAMES_BUDGET)
+        .max_pending_accept_reset_streams(EARLY_RESETS_MAX);
+    // As in grpc-go, 0 means unlimited.
+    if options.max_concurrent_streams > 0 {
+        builder.max_concurrent_streams(options.max_concurrent_streams);
+    }
+    let mut handshake = std::pin::pin!(builder.handshake(io));
+    std::future::poll_fn(|cx| {
+        let connected = handshake.as_mut().poll(cx).map(Result::ok);
+        if flush(gathered, cx).is_err() { Poll::Ready(None) } else { connected }
+    })
+    .await
 }
 
 /// Sends the turn's output. If the socket is full, the task is woken later for the rest.

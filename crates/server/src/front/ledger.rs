@@ -171,6 +171,12 @@ impl Ledger {
         }
     }
 
+    /// Returns whether the connections hold nothing but open streams.
+    pub(crate) fn is_quiet(&self) -> bool {
+        let mut active = Purpose::AWAITING_CLIENT.into_iter().chain([Purpose::Serving]);
+        active.all(|purpose| self.totals[purpose as usize].get() == 0)
+    }
+
     /// Returns how much more stream output this thread should queue.
     pub(crate) fn stream_output_room(&self) -> usize {
         let total = |purpose: Purpose| self.totals[purpose as usize].get();

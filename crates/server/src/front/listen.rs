@@ -1,6 +1,6 @@
 //! Accepts client connections and performs their TLS handshakes.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::OnceCell;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd as _;
@@ -154,12 +154,6 @@ pub(super) async fn accept(bound: Bound, dispatch: impl Fn(NewConnection)) {
             }
         }
     }
-}
-
-pub(super) fn round_robin(next: &Cell<usize>, count: usize) -> usize {
-    let number = next.get();
-    next.set((number + 1) % count);
-    number
 }
 
 #[derive(Clone, Default)]

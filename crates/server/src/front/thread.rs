@@ -1,9 +1,11 @@
 //! Runs the frontend threads, each with a current-thread runtime and a pump between its connections and its services.
 //!
-//! The first thread accepts all connections and distributes them round-robin. Other threads reach a frontend thread
-//! only through its [`Inbox`].
+//! The first thread accepts all connections and distributes them. Other threads reach a frontend thread only
+//! through its [`Inbox`].
 
 mod mail;
+mod pool;
+mod timer;
 
 use std::future::Future;
 use std::io;
@@ -12,8 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
-use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cetera_net::clock;
 use cetera_net::socket::Either;
@@ -22,25 +23,22 @@ use cetera_services::budget::Budget;
 use cetera_services::transport::{Inbound, Mail, Outbound, Services};
 use tokio::runtime::Runtime;
 use tokio::task::{LocalSet, spawn_local};
-use tokio::time::{Interval, MissedTickBehavior};
 
 use self::mail::MailQueue;
+use self::pool::{Pool, Share};
+use self::timer::{IDLE_TICK, Timer};
 use super::abort::reset;
 use super::http1::{ClientInfo, HEADER_READ_TIMEOUT, HttpService, Serving};
 use super::http2::Http2Options;
 pub(crate) use super::listen::TLS_HANDSHAKE;
 pub use super::listen::{Bound, Description};
-use super::listen::{Handshaker, NewConnection, accept, round_robin};
+use super::listen::{Handshaker, NewConnection, accept};
 use super::rewind::{Protocol, peek};
 use super::{Frontend, http1, http2};
+use crate::metrics::pauses::{self, Pause};
 use crate::metrics::{FrontendCounters, hour};
 use crate::node_thread::MailBox;
 use crate::requests::RequestObserver;
-
-/// Interval between service ticks and deadline checks.
-const TICK: Duration = Duration::from_millis(100);
-/// The tick for the shortest progress interval, 100 ms. Notifications are sent on ticks, so [`TICK`] would double it.
-const TICK_MIN: Duration = Duration::from_millis(10);
 
 /// Input to a frontend thread from other threads.
 #[derive(Default)]
@@ -55,7 +53,9 @@ pub struct Inbox {
 #[derive(Default)]
 struct Waiting {
     mail: MailQueue,
-    connections: Vec<NewConnection>,
+    /// When the first of the mail arrived.
+    posted_at: Option<Instant>,
+    connections: Vec<(NewConnection, Share)>,
     listeners: Vec<Bound>,
     stop: Option<Stop>,
     pump: Option<Waker>,
@@ -71,7 +71,10 @@ enum Stop {
 impl MailBox for Inbox {
     fn post(&self, mail: &mut Vec<Mail>) {
         let event_bytes = MailQueue::event_bytes(mail);
-        self.put(|waiting| waiting.mail.append(mail, event_bytes));
+        self.put(|waiting| {
+            waiting.posted_at.get_or_insert_with(Instant::now);
+            waiting.mail.append(mail, event_bytes);
+        });
     }
 
     fn subscribe_changes(&self, wanted: bool) {
@@ -98,7 +101,7 @@ impl Inbox {
 
 #[derive(Clone, Debug)]
 pub struct FrontendOptions {
-    /// Number of threads, at least one.
+    /// Maximum number of threads, at least one.
     pub threads: usize,
     pub max_message_bytes: usize,
     pub max_concurrent_streams: u32,
@@ -107,11 +110,6 @@ pub struct FrontendOptions {
     pub keepalive_timeout: Duration,
     /// `--watch-progress-notify-interval`. A short one needs more frequent ticks.
     pub progress_notify_interval: Duration,
-}
-
-/// Returns a tick that delays progress notifications by at most a tenth of their interval. Zero means the default.
-fn tick(progress_interval: Duration) -> Duration {
-    if progress_interval.is_zero() { TICK } else { (progress_interval / 10).clamp(TICK_MIN, TICK) }
 }
 
 /// The handlers of one frontend thread, created on that thread.
@@ -123,8 +121,7 @@ pub(crate) struct Handlers {
 }
 
 pub struct Frontends {
-    inboxes: Vec<Arc<Inbox>>,
-    threads: Vec<JoinHandle<()>>,
+    pool: Arc<Pool>,
     /// Never receives. It disconnects when all threads have exited.
     running: Receiver<()>,
 }
@@ -143,7 +140,7 @@ impl Frontends {
         (0..threads.max(1)).map(|_| Arc::default()).collect()
     }
 
-    /// Starts a thread for each inbox. Each calls `handlers` with its thread number.
+    /// Starts up to one thread per inbox, as they are needed. Each calls `handlers` with its thread number.
     pub(crate) fn start(
         inboxes: Vec<Arc<Inbox>>,
         options: &FrontendOptions,
@@ -151,51 +148,62 @@ impl Frontends {
         handlers: impl Fn(u16) -> Handlers + Clone + Send + 'static,
     ) -> io::Result<Frontends> {
         let (alive, running) = mpsc::channel::<()>();
-        let mut frontends = Frontends { inboxes, threads: Vec::new(), running };
-        for number in 0..frontends.inboxes.len() {
-            let this = FrontendThread { number, inboxes: frontends.inboxes.clone(), options: options.clone() };
+        let options = options.clone();
+        let launch = move |number, pool: &Arc<Pool>| {
+            let this = FrontendThread { number, pool: Arc::clone(pool), options: options.clone() };
             let (handlers, alive) = (handlers.clone(), alive.clone());
-            let run = |runtime| {
-                std::thread::Builder::new().name(format!("front-{number}")).spawn(move || {
-                    this.run(&runtime, handlers);
-                    drop(alive);
-                })
-            };
-            match tokio::runtime::Builder::new_current_thread().enable_all().build().and_then(run) {
-                Ok(thread) => frontends.threads.push(thread),
-                Err(error) => {
-                    frontends.stop(Duration::ZERO);
-                    return Err(error);
-                }
-            }
-        }
+            let runtime = Unstarted(Some(tokio::runtime::Builder::new_current_thread().enable_all().build()?));
+            std::thread::Builder::new().name(format!("front-{number}")).spawn(move || {
+                this.run(&runtime.start(), handlers);
+                drop(alive);
+            })
+        };
+        let frontends = Frontends { pool: Pool::start(inboxes, Box::new(launch))?, running };
         frontends.listen(listeners);
         Ok(frontends)
     }
 
     /// Starts accepting on more listeners.
     pub fn listen(&self, listeners: Vec<Bound>) {
-        if let Some(first) = self.inboxes.first() {
+        if let Some(first) = self.pool.inboxes.first() {
             first.put(|waiting| waiting.listeners.extend(listeners));
         }
     }
 
     /// Ends streams, waits up to `grace` for unary calls, then stops (G-16).
     pub fn stop(self, grace: Duration) {
-        let put = |stop: Stop| self.inboxes.iter().for_each(|inbox| inbox.put(|waiting| waiting.stop = Some(stop)));
+        let threads = self.pool.close();
+        let put =
+            |stop: Stop| self.pool.inboxes.iter().for_each(|inbox| inbox.put(|waiting| waiting.stop = Some(stop)));
         put(Stop::Graceful);
         if self.running.recv_timeout(grace) == Err(RecvTimeoutError::Timeout) {
             put(Stop::Hard);
         }
-        for thread in self.threads {
+        for thread in threads {
             let _ = thread.join();
         }
     }
 }
 
+/// A runtime on its way to a new thread. If that does not start, it is dropped within the first thread's runtime, where
+/// a plain drop would panic.
+struct Unstarted(Option<Runtime>);
+
+impl Unstarted {
+    fn start(mut self) -> Runtime {
+        self.0.take().expect("taken once")
+    }
+}
+
+impl Drop for Unstarted {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
 struct FrontendThread {
     number: usize,
-    inboxes: Vec<Arc<Inbox>>,
+    pool: Arc<Pool>,
     options: FrontendOptions,
 }
 
@@ -215,24 +223,22 @@ impl FrontendThread {
             },
             handshaker: Handshaker::default(),
         };
-        let inbox = Arc::clone(&self.inboxes[self.number]);
+        let inbox = Arc::clone(&self.pool.inboxes[self.number]);
         let local = LocalSet::new();
         local.block_on(runtime, async move {
             let mut pump = Pump {
                 connections,
                 services,
                 inbox,
-                inboxes: self.inboxes,
-                next: Rc::default(),
+                pool: self.pool,
                 acceptors: Vec::new(),
-                interval: tokio::time::interval(tick(options.progress_notify_interval)),
+                timer: Timer::new(options.progress_notify_interval),
                 batch: Vec::new(),
                 mail: Vec::new(),
                 out: Vec::new(),
                 started: false,
                 stop: None,
             };
-            pump.interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
             // Spawn the pump so that it is polled in turn with the connections instead of before each one.
             let _ = spawn_local(std::future::poll_fn(move |cx| pump.turn(cx))).await;
         });
@@ -248,11 +254,14 @@ struct Connections {
 }
 
 impl Connections {
-    fn serve(&self, connection: NewConnection) {
+    fn serve(&self, connection: NewConnection, share: Share) {
         let this = self.clone();
         spawn_local(async move {
-            let serving = connection.serving;
-            let Some((stream, peer)) = this.handshaker.establish(connection, &this.http2).await else { return };
+            let (serving, _share) = (connection.serving, share);
+            // The large futures are boxed, so that a connection holds only the memory of its current stage.
+            let Some((stream, peer)) = Box::pin(this.handshaker.establish(connection, &this.http2)).await else {
+                return;
+            };
             let client_info = ClientInfo::new(peer, matches!(stream, Either::Right(_)));
             // The first bytes decide, whatever ALPN has selected (H-20).
             let Ok(Ok((protocol, io))) = within(HEADER_READ_TIMEOUT, peek(stream)).await else { return };
@@ -260,7 +269,9 @@ impl Connections {
                 Protocol::Http2 => http2::serve(io, client_info, this.frontend, serving, this.http, this.http2).await,
                 Protocol::Http1 if serving == Serving::Grpc => {}
                 Protocol::Http1 => {
-                    if let Some(aborted) = http1::serve(io, client_info, this.frontend, serving, this.http).await {
+                    if let Some(aborted) =
+                        Box::pin(http1::serve(io, client_info, this.frontend, serving, this.http)).await
+                    {
                         reset(aborted.into_inner());
                     }
                 }
@@ -277,11 +288,9 @@ struct Pump {
     connections: Connections,
     services: Box<dyn Services>,
     inbox: Arc<Inbox>,
-    /// The inboxes of all threads. `next` indexes the one that gets the next connection.
-    inboxes: Vec<Arc<Inbox>>,
-    next: Rc<std::cell::Cell<usize>>,
+    pool: Arc<Pool>,
     acceptors: Vec<tokio::task::JoinHandle<()>>,
-    interval: Interval,
+    timer: Timer,
     batch: Vec<Inbound>,
     mail: Vec<Mail>,
     out: Vec<Outbound>,
@@ -296,16 +305,19 @@ impl Pump {
             self.started = true;
             self.inbox.put(|waiting| waiting.pump = Some(cx.waker().clone()));
         }
+        // The thread is quiet if it woke only for a tick.
+        let mut is_quiet = self.timer.take_tick();
+        if is_quiet {
+            let now_ms = clock::now_ms();
+            self.connections.frontend.expire(now_ms);
+            hour::tick(now_ms);
+            crate::heap::trim_thread();
+            self.services.tick(now_ms, &mut self.out);
+            self.deliver();
+        }
         let mut idle = false;
         for _ in 0..PASSES_MAX {
             idle = true;
-            while self.interval.poll_tick(cx).is_ready() {
-                let now_ms = clock::now_ms();
-                self.connections.frontend.expire(now_ms);
-                hour::tick(now_ms);
-                self.services.tick(now_ms, &mut self.out);
-                self.deliver();
-            }
             if self.connections.frontend.poll_input(&mut self.batch, cx) {
                 idle = false;
                 self.services.handle(&mut self.batch, &mut self.out);
@@ -319,8 +331,9 @@ impl Pump {
             if idle {
                 break;
             }
+            is_quiet = false;
         }
-        let pending = self.services.pending();
+        let pending = self.services.pending() || self.services.next_turn() == Some(Duration::ZERO);
         if pending {
             self.services.turn(&mut self.out);
             self.deliver();
@@ -329,6 +342,9 @@ impl Pump {
             // Run again after the runtime has polled the sockets and other tasks.
             let _ = std::pin::pin!(tokio::task::yield_now()).poll(cx);
         }
+        let until_ms = || clock::now_ms() + IDLE_TICK.as_millis() as u64;
+        let is_quiet = is_quiet && self.services.is_quiet() && self.connections.frontend.is_quiet_until(until_ms());
+        self.timer.arm(is_quiet, self.services.next_turn(), cx);
         match self.stop {
             Some(Stop::Hard) => Poll::Ready(()),
             Some(Stop::Graceful) if self.connections.frontend.is_idle() => Poll::Ready(()),
@@ -346,17 +362,15 @@ impl Pump {
         let (connections, listeners, stop) = {
             let mut waiting = self.inbox.waiting.lock().unwrap_or_else(PoisonError::into_inner);
             waiting.mail.take(&mut self.mail);
+            pauses::record(Pause::FrontendQueue, waiting.posted_at.take().map_or(Duration::ZERO, |at| at.elapsed()));
             (std::mem::take(&mut waiting.connections), std::mem::take(&mut waiting.listeners), waiting.stop)
         };
         for bound in listeners {
-            let (inboxes, next) = (self.inboxes.clone(), Rc::clone(&self.next));
-            let dispatch = move |connection| {
-                inboxes[round_robin(&next, inboxes.len())].put(|waiting| waiting.connections.push(connection));
-            };
-            self.acceptors.push(spawn_local(accept(bound, dispatch)));
+            let pool = Arc::clone(&self.pool);
+            self.acceptors.push(spawn_local(accept(bound, move |connection| pool.dispatch(connection))));
         }
-        for connection in connections {
-            self.connections.serve(connection);
+        for (connection, share) in connections {
+            self.connections.serve(connection, share);
         }
         if !self.mail.is_empty() {
             self.services.deliver(&mut self.mail, &mut self.out);

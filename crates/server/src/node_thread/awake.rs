@@ -6,6 +6,7 @@
 //!
 //! Where wake-ups are fast, spinning gains nothing, so a periodic trial compares write latency with and without it.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, Thread};
@@ -98,28 +99,28 @@ pub(super) struct Awake {
     epoch: Instant,
     /// When to stop spinning, in nanoseconds since `epoch`. [`STOP`] ends the thread.
     until: Arc<AtomicU64>,
-    thread: Option<Thread>,
+    /// Started on first use. `None` if it is unwanted or unavailable.
+    thread: OnceCell<Option<Thread>>,
 }
 
 impl Awake {
-    /// Starts the thread if it is `wanted` and the CPU count is suitable. A failure only costs latency.
     pub(super) fn new(wanted: bool) -> Awake {
-        let (epoch, until) = (Instant::now(), Arc::<AtomicU64>::default());
-        let stay = {
-            let until = Arc::clone(&until);
-            move || match set_idle_policy() {
-                Ok(()) => stay_awake(epoch, &until),
-                Err(error) => log::info!(
-                    "--stay-awake is disabled: cannot set the idle scheduling policy",
-                    "error" = log::Shown(error)
-                ),
-            }
-        };
-        let thread = (wanted && PROCESSORS.contains(&processors()))
-            .then(|| thread::Builder::new().name("cetera-awake".into()).spawn(stay).ok())
-            .flatten()
-            .map(|handle| handle.thread().clone());
+        let (epoch, until) = (Instant::now(), Arc::default());
+        let thread = if wanted && PROCESSORS.contains(&processors()) { OnceCell::new() } else { None.into() };
         Awake { pattern: WritePattern::default(), trial: Trial::default(), spinning: false, epoch, until, thread }
+    }
+
+    /// Starts the thread. A failure only costs latency.
+    fn spawn(&self) -> Option<Thread> {
+        let (epoch, until) = (self.epoch, Arc::clone(&self.until));
+        let stay = move || match set_idle_policy() {
+            Ok(()) => stay_awake(epoch, &until),
+            Err(error) => log::info!(
+                "--stay-awake is disabled: cannot set the idle scheduling policy",
+                "error" = log::Shown(error)
+            ),
+        };
+        Some(thread::Builder::new().name("cetera-awake".into()).spawn(stay).ok()?.thread().clone())
     }
 
     pub(super) fn write_begins(&mut self, entries: usize) {
@@ -139,7 +140,9 @@ impl Awake {
     }
 
     fn stay_until(&self, until: Duration) {
-        if let Some(thread) = self.thread.as_ref().filter(|_| self.spinning) {
+        if self.spinning
+            && let Some(thread) = self.thread.get_or_init(|| self.spawn())
+        {
             self.until.store(nanos(until), Ordering::Relaxed);
             // This makes a system call only if the thread is parked.
             thread.unpark();
@@ -150,7 +153,7 @@ impl Awake {
 impl Drop for Awake {
     fn drop(&mut self) {
         self.until.store(STOP, Ordering::Relaxed);
-        if let Some(thread) = &self.thread {
+        if let Some(Some(thread)) = self.thread.get() {
             thread.unpark();
         }
     }

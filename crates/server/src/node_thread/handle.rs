@@ -37,7 +37,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::lock;
 use super::process::Process;
-use super::work::{Queues, WorkKind};
+use super::work::{Pools, WorkKind};
 use crate::peer::{PeerNode, PeersHandle};
 
 /// Receives replies and changes for one frontend thread.
@@ -66,7 +66,7 @@ struct Shared {
     /// Notified when an inbox that was full of peer messages is drained.
     peer_capacity: Notify,
     disk_low: AtomicBool,
-    work: Queues,
+    work: Pools,
     blocking: Mutex<BlockingRequests>,
     end: Condvar,
     next_slot: AtomicU64,
@@ -85,13 +85,25 @@ struct BlockingRequests {
 #[derive(Default)]
 struct Input {
     inbox: Inbox,
+    /// Since when the inbox has needed a step.
+    queued_at: Option<Instant>,
     mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
     /// A fatal error from a step on another thread, for the node thread to return.
     fatal: Option<Fatal>,
 }
 
+impl Input {
+    fn queue<T>(&mut self, add: impl FnOnce(&mut Inbox) -> T) -> T {
+        let result = add(&mut self.inbox);
+        if !self.inbox.is_empty() {
+            self.queued_at.get_or_insert_with(Instant::now);
+        }
+        result
+    }
+}
+
 impl NodeHandle {
-    pub(super) fn new(published: Arc<Published>, work: Queues, peers: PeersHandle, logins: Arc<Logins>) -> NodeHandle {
+    pub(super) fn new(published: Arc<Published>, work: Pools, peers: PeersHandle, logins: Arc<Logins>) -> NodeHandle {
         NodeHandle(Arc::new(Shared {
             epoch: Instant::now(),
             input: Mutex::default(),
@@ -114,20 +126,20 @@ impl NodeHandle {
 
     /// Queues an event and wakes the node thread. Never steps the node on this thread.
     pub fn send(&self, event: Event) {
-        lock(&self.0.input).inbox.send(event);
+        lock(&self.0.input).queue(|inbox| inbox.send(event));
         self.0.wake.notify_one();
     }
 
     /// Queues an event and, if possible, steps the node on this thread. A step posts mail and sends peer messages, so
     /// the caller must not hold a mailbox or peer lock.
     pub(crate) fn send_and_step(&self, event: Event) {
-        let turns_max = lock(&self.0.input).inbox.submit(event);
+        let turns_max = lock(&self.0.input).queue(|inbox| inbox.submit(event));
         self.step_or_wake(turns_max);
     }
 
     /// See [`Inbox::set_log_busy`].
     pub(super) fn set_log_busy(&self, is_busy: bool) {
-        lock(&self.0.input).inbox.set_log_busy(is_busy);
+        lock(&self.0.input).queue(|inbox| inbox.set_log_busy(is_busy));
         if !is_busy {
             self.step_or_wake(1);
         }
@@ -208,7 +220,7 @@ impl NodeHandle {
 
     /// Runs `work` on a worker thread against the state published at that time. The result arrives as [`Mail::Work`].
     pub fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work) {
-        if let Err(error) = self.0.work.push(kind, ticket, work) {
+        if let Err(error) = self.0.work.push(kind, ticket, work, self) {
             self.complete_job(ticket, Err(error.into()));
         }
     }
@@ -302,7 +314,7 @@ impl PeerNode for NodeHandle {
     /// Like [`NodeHandle::send_and_step`]. Returns whether the inbox can take more peer messages.
     fn deliver(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool {
         let mut input = lock(&self.0.input);
-        let turns_max = input.inbox.push_peer_messages(messages, bytes);
+        let turns_max = input.queue(|inbox| inbox.push_peer_messages(messages, bytes));
         let has_capacity = input.inbox.has_peer_capacity();
         drop(input);
         self.step_or_wake(turns_max);
@@ -333,6 +345,7 @@ impl NodeHandle {
         let _end = ExitGuard(self.clone());
         *lock(&self.0.node) = Some((stepper, process));
         loop {
+            crate::heap::trim_thread();
             let stopping = self.sleep();
             let guard = self.0.node.lock();
             lock(&self.0.input).inbox.set_next(false);
@@ -396,8 +409,13 @@ impl NodeHandle {
         self.0.epoch.elapsed()
     }
 
-    /// Drains the inbox into `events` and refreshes the caller's copy of the mailbox list.
-    pub(super) fn take(&self, events: &mut Vec<Event>, mailboxes: &mut Vec<(u16, Arc<dyn MailBox>)>) {
+    /// Drains the inbox into `events` and refreshes the caller's copy of the mailbox list. Returns when the first
+    /// event was queued.
+    pub(super) fn take(
+        &self,
+        events: &mut Vec<Event>,
+        mailboxes: &mut Vec<(u16, Arc<dyn MailBox>)>,
+    ) -> Option<Instant> {
         let mut input = lock(&self.0.input);
         if !input.inbox.has_peer_capacity() {
             self.0.peer_capacity.notify_waiters();
@@ -406,6 +424,7 @@ impl NodeHandle {
         if mailboxes.len() != input.mailboxes.len() {
             mailboxes.clone_from(&input.mailboxes);
         }
+        input.queued_at.take()
     }
 
     /// Drops the node and stops the worker threads, after the node thread has exited.

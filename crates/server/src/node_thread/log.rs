@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError, mpsc};
+use std::sync::{Condvar, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,11 +14,14 @@ use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::event::{Event, WalWrite};
 use cetera_node::shell::{DISK_FULL_RETRY, LogSpace, LogWriter, put_back, write_bytes};
+use cetera_storage::vfs::background::DISK;
 use cetera_storage::wal::{Prepared, Wal};
 
 use super::awake::Awake;
 use super::{NodeHandle, ShellJob, lock};
+use crate::heap::{TRIM_INTERVAL, trim_thread};
 use crate::metrics::METRICS;
+use crate::metrics::pauses::{self, Pause, Wait};
 use crate::requests::slow::{self, Activity};
 
 /// Pause between preallocation chunks, which leaves disk time for the log's own writes.
@@ -33,6 +36,8 @@ pub(super) struct Log {
     /// Whether a [`ShellJob::FindSpace`] is queued.
     seeks_space: AtomicBool,
     queue: Mutex<VecDeque<WalWrite>>,
+    /// When the first of those writes was queued. Changed under the `queue` lock.
+    queued_at: Mutex<Option<Instant>>,
     prepare: mpsc::Sender<ShellJob>,
     wake: Condvar,
     /// Tells the log thread to exit. Set under the `queue` lock.
@@ -49,6 +54,7 @@ impl Log {
             is_alone: AtomicBool::new(false),
             seeks_space: AtomicBool::new(false),
             queue: Mutex::default(),
+            queued_at: Mutex::default(),
             prepare,
             wake: Condvar::new(),
             ended: AtomicBool::new(false),
@@ -66,7 +72,10 @@ impl Log {
 
     pub(super) fn enqueue(&self, writes: VecDeque<WalWrite>) {
         self.space.queued(&writes);
-        lock(&self.queue).extend(writes);
+        let mut queue = lock(&self.queue);
+        queue.extend(writes);
+        lock(&self.queued_at).get_or_insert_with(Instant::now);
+        drop(queue);
         self.wake.notify_one();
     }
 
@@ -89,12 +98,23 @@ impl Log {
         }
     }
 
+    /// Takes the queued writes and records their wait. The last write ended at `written_at`, and the thread has waited
+    /// for the writer since `woken_at`.
+    fn take_queue(&self, written_at: Instant, woken_at: Instant) -> VecDeque<WalWrite> {
+        let (mut queue, now) = (lock(&self.queue), Instant::now());
+        let waited = now - lock(&self.queued_at).take().unwrap_or(now);
+        let cause = if now - woken_at > waited / 2 { Wait::Segments } else { Wait::of(waited, now - written_at) };
+        pauses::record(Pause::LogQueue(cause), waited);
+        std::mem::take(&mut *queue)
+    }
+
     /// Appends and syncs. Writes that do not fit on the disk stay in `writes`.
     fn write(&self, writer: &mut LogWriter, writes: &mut VecDeque<WalWrite>) -> Option<Event> {
         let started = Instant::now();
-        let written = writer.write(writes, &self.space, clock::now_ms());
+        let (written, competitor) = DISK.sync_log(started, || writer.write(writes, &self.space, clock::now_ms()));
+        let took = started.elapsed();
+        pauses::record(Pause::Sync(competitor), took);
         if written.synced {
-            let took = started.elapsed();
             METRICS.wal_synced(took);
             slow::record(Activity::Sync, took);
         }
@@ -125,18 +145,21 @@ impl Log {
 
     /// Writes the queue until the log ends, and passes each result to the node.
     pub(super) fn run(&self, mut awake: Awake, node: &NodeHandle) {
-        let (mut full, mut is_busy) = (false, false);
+        let (mut full, mut is_busy, mut written_at) = (false, false, Instant::now());
         loop {
             if is_busy && lock(&self.queue).is_empty() {
                 is_busy = false;
                 node.set_log_busy(false);
             }
-            let mut queue = lock(&self.queue);
-            while queue.is_empty() {
+            let queue = lock(&self.queue);
+            if queue.is_empty() {
                 if self.ended.load(Ordering::Acquire) {
                     return;
                 }
-                queue = self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                if self.wake.wait_timeout(queue, TRIM_INTERVAL).is_ok_and(|(_, wait)| wait.timed_out()) {
+                    trim_thread();
+                }
+                continue;
             }
             // Unlock the queue before waiting for the writer, because the stepping thread needs it.
             drop(queue);
@@ -144,12 +167,14 @@ impl Log {
             if std::mem::replace(&mut is_busy, is_alone) != is_alone {
                 node.set_log_busy(is_alone);
             }
+            let woken_at = Instant::now();
             let mut writer = lock(&self.writer);
-            let mut writes = std::mem::take(&mut *lock(&self.queue));
+            let mut writes = self.take_queue(written_at, woken_at);
             let bytes: u64 = writes.iter().map(write_bytes).sum();
             let entries = writes.iter().map(|write| write.batch.entries.len()).sum();
             awake.write_begins(if is_alone { usize::MAX } else { entries });
             let event = self.write(&mut writer, &mut writes);
+            written_at = Instant::now();
             awake.write_ends();
             let left: u64 = writes.iter().map(write_bytes).sum();
             self.space.done(bytes - left);

@@ -5,14 +5,14 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::Published;
 use cetera_node::event::{Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
 use cetera_node::job::{Job, JobDone, Lane, Loader};
-use cetera_node::shell::Environment;
+use cetera_node::shell::{Environment, Phase};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::tally::Tally;
 use cetera_proto::ceterapb::PeerMessage;
@@ -24,6 +24,7 @@ use super::keepalive::Repeater;
 use super::log::Log;
 use super::{ShellJob, notices};
 use crate::metrics::METRICS;
+use crate::metrics::pauses::{self, Pause, Wait};
 use crate::peer::PeersHandle;
 use crate::requests::slow::{self, Activity};
 
@@ -35,6 +36,8 @@ pub(super) struct Process {
     pub(super) peers: PeersHandle,
     pub(super) mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
     pub(super) repeater: Option<Repeater>,
+    /// When the last step ended.
+    pub(super) stepped_at: Instant,
 }
 
 impl Environment for Process {
@@ -47,7 +50,15 @@ impl Environment for Process {
     }
 
     fn take(&mut self, events: &mut Vec<Event>) {
-        self.handle.take(events, &mut self.mailboxes);
+        if let Some(queued_at) = self.handle.take(events, &mut self.mailboxes) {
+            let now = Instant::now();
+            pauses::record(Pause::NodeQueue(Wait::of(now - queued_at, now - self.stepped_at)), now - queued_at);
+        }
+    }
+
+    fn timed(&mut self, took: Duration, longest: Phase) {
+        pauses::record(Pause::Step(longest), took);
+        self.stepped_at = Instant::now();
     }
 
     fn has_log_space(&self, bytes: u64) -> bool {

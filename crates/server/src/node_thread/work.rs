@@ -3,60 +3,128 @@
 //!
 //! The pool sizes limit how much CPU time this work takes. The threads keep the normal priority, because clients wait
 //! for them and they share locks with the node: at a lower priority, other processes on the host would starve them.
+//! A thread starts only when work arrives and all others of its pool are busy.
 
-use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::collections::VecDeque;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use cetera_node::event::Ticket;
 use cetera_services::status::Error;
 pub use cetera_services::{Work, WorkKind};
 
+use super::handle::NodeHandle;
+use super::lock;
+use super::pacer::{Pacer, thread_cpu_time};
+use crate::requests::slow::{self, Activity};
+
 /// Queue limit per kind of work. Beyond it, requests fail with `TooManyRequests`.
 const WAITING_MAX: usize = 4_096;
 
-/// `None` stops the worker that receives it.
-pub(super) type Queued = Option<(Ticket, Work)>;
+pub(super) struct Pools([Arc<Pool>; 3]);
 
 /// The threads that run one kind of work.
-#[derive(Copy, Clone)]
-pub(super) struct Pool {
-    pub(super) kind: WorkKind,
-    pub(super) name: &'static str,
-    pub(super) threads: usize,
+struct Pool {
+    kind: WorkKind,
+    name: &'static str,
+    threads_max: usize,
+    pacer: Option<Mutex<Pacer>>,
+    state: Mutex<State>,
+    wake: Condvar,
 }
 
-pub(super) struct Queues(Vec<(Pool, SyncSender<Queued>)>);
+#[derive(Default)]
+struct State {
+    queue: VecDeque<(Ticket, Work)>,
+    threads: Vec<JoinHandle<()>>,
+    /// Work that is queued or running.
+    unfinished: usize,
+    has_ended: bool,
+}
 
-pub(super) struct Workers(pub(super) Vec<(Pool, Receiver<Queued>)>);
-
-pub(super) fn queues(response_threads: usize) -> (Queues, Workers) {
-    let (mut queues, mut workers) = (Vec::new(), Vec::new());
-    for pool in [
-        Pool { kind: WorkKind::Response, name: "cetera-answers", threads: response_threads.max(1) },
-        Pool { kind: WorkKind::Hash, name: "cetera-hashes", threads: 1 },
-        // Uses half the CPUs, so that a burst of logins does not starve other requests.
-        Pool { kind: WorkKind::Password, name: "cetera-logins", threads: (response_threads / 2).max(1) },
-    ] {
-        let (sender, receiver) = mpsc::sync_channel(WAITING_MAX);
-        queues.push((pool, sender));
-        workers.push((pool, receiver));
+impl Pools {
+    pub(super) fn new(cores: usize) -> Pools {
+        let pools = [
+            (WorkKind::Response, "cetera-answers", cores),
+            (WorkKind::Hash, "cetera-hashes", 1),
+            // Uses half the CPUs, so that a burst of logins does not starve other requests.
+            (WorkKind::Password, "cetera-logins", cores / 2),
+        ];
+        Pools(pools.map(|(kind, name, threads)| {
+            let pacer = (kind == WorkKind::Response).then(|| Pacer::new(cores, Instant::now()).into());
+            Arc::new(Pool {
+                kind,
+                name,
+                threads_max: threads.max(1),
+                pacer,
+                state: Mutex::default(),
+                wake: Condvar::new(),
+            })
+        }))
     }
-    (Queues(queues), Workers(workers))
+
+    pub(super) fn push(&self, kind: WorkKind, ticket: Ticket, work: Work, node: &NodeHandle) -> Result<(), Error> {
+        let pool = self.0.iter().find(|pool| pool.kind == kind).expect("every kind of work has a pool");
+        let mut state = lock(&pool.state);
+        // A shutdown also closes the caller's connection.
+        if state.has_ended {
+            return Ok(());
+        }
+        if state.threads.len() < pool.threads_max.min(state.unfinished + 1) {
+            let (pool, node) = (Arc::clone(pool), node.clone());
+            // If the thread does not start, the others do the work.
+            state.threads.extend(thread::Builder::new().name(pool.name.into()).spawn(move || pool.run(&node)));
+        }
+        if state.threads.is_empty() || state.queue.len() >= WAITING_MAX {
+            return Err(Error::RequestTooManyRequests);
+        }
+        state.unfinished += 1;
+        state.queue.push_back((ticket, work));
+        drop(state);
+        pool.wake.notify_one();
+        Ok(())
+    }
+
+    /// Waits for the queued work and stops the threads.
+    pub(super) fn end(&self) {
+        for pool in &self.0 {
+            let mut state = lock(&pool.state);
+            state.has_ended = true;
+            let threads = std::mem::take(&mut state.threads);
+            drop(state);
+            pool.wake.notify_all();
+            threads.into_iter().for_each(|thread| drop(thread.join()));
+        }
+    }
 }
 
-impl Queues {
-    pub(super) fn push(&self, kind: WorkKind, ticket: Ticket, work: Work) -> Result<(), Error> {
-        let (_, queue) = self.0.iter().find(|(pool, _)| pool.kind == kind).expect("every kind of work has a pool");
-        match queue.try_send(Some((ticket, work))) {
-            // The workers are gone only during shutdown, which also closes the caller's connection.
-            Ok(()) | Err(mpsc::TrySendError::Disconnected(_)) => Ok(()),
-            Err(mpsc::TrySendError::Full(_)) => Err(Error::RequestTooManyRequests),
+impl Pool {
+    fn run(&self, node: &NodeHandle) {
+        let mut cpu_time = Duration::ZERO;
+        loop {
+            // Holding this lock until the next job starts spaces out the jobs of all threads.
+            let mut pacer = self.pacer.as_ref().map(lock);
+            if let Some(pacer) = &mut pacer {
+                let before = std::mem::replace(&mut cpu_time, thread_cpu_time());
+                let delay =
+                    pacer.delay(cpu_time.saturating_sub(before), node.published().applied_index, Instant::now());
+                thread::sleep(delay);
+            }
+            let Some((ticket, work)) = self.next() else { return };
+            drop(pacer);
+            let began = Instant::now();
+            let result = work(&node.published().view);
+            if self.kind == WorkKind::Response {
+                slow::record(Activity::Read, began.elapsed());
+            }
+            lock(&self.state).unfinished -= 1;
+            node.complete_job(ticket, result);
         }
     }
 
-    /// Stops the workers after their queued work.
-    pub(super) fn end(&self) {
-        let ends = self.0.iter().flat_map(|(pool, queue)| std::iter::repeat_n(queue, pool.threads));
-        // Sending fails if the workers never started.
-        ends.for_each(|queue| drop(queue.send(None)));
+    fn next(&self) -> Option<(Ticket, Work)> {
+        let state = self.wake.wait_while(lock(&self.state), |state| state.queue.is_empty() && !state.has_ended);
+        state.unwrap_or_else(PoisonError::into_inner).queue.pop_front()
     }
 }

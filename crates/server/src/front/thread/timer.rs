@@ -1,0 +1,59 @@
+//! Schedules a frontend thread's ticks, which slow down while it has nothing to time.
+
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Duration;
+
+use tokio::time::{Instant, Sleep};
+
+/// Interval between service ticks and deadline checks.
+const TICK: Duration = Duration::from_millis(100);
+/// The tick for the shortest progress interval, 100 ms. Notifications are sent on ticks, so [`TICK`] would double it.
+const TICK_MIN: Duration = Duration::from_millis(10);
+/// Even an idle thread must notice a change in the member's health, and let go of old states.
+pub(super) const IDLE_TICK: Duration = Duration::from_secs(1);
+
+pub(super) struct Timer {
+    busy: Duration,
+    idle: Duration,
+    ticked_at: Instant,
+    sleep: Pin<Box<Sleep>>,
+}
+
+impl Timer {
+    /// The ticks delay progress notifications by at most a tenth of their interval. Zero means the default.
+    pub(super) fn new(progress_interval: Duration) -> Timer {
+        let [busy, idle] = [TICK, IDLE_TICK].map(|most| {
+            if progress_interval.is_zero() { most } else { (progress_interval / 10).clamp(TICK_MIN, most) }
+        });
+        let now = Instant::now();
+        Timer {
+            busy,
+            idle,
+            ticked_at: now.checked_sub(busy).unwrap_or(now),
+            sleep: Box::pin(tokio::time::sleep_until(now)),
+        }
+    }
+
+    /// Returns whether to tick at the start of a turn. Any turn ends the idle interval, so input sees a recent clock.
+    pub(super) fn take_tick(&mut self) -> bool {
+        let now = Instant::now();
+        let is_due = now >= self.ticked_at + self.busy;
+        if is_due {
+            self.ticked_at = now;
+        }
+        is_due
+    }
+
+    /// Has the task woken for the next tick, or after `alarm` if that is sooner.
+    pub(super) fn arm(&mut self, is_idle: bool, alarm: Option<Duration>, cx: &mut Context<'_>) {
+        let tick = self.ticked_at + if is_idle { self.idle } else { self.busy };
+        let deadline = alarm.map_or(tick, |alarm| tick.min(Instant::now() + alarm));
+        if deadline != self.sleep.deadline() {
+            self.sleep.as_mut().reset(deadline);
+        }
+        if self.sleep.as_mut().poll(cx).is_ready() {
+            cx.waker().wake_by_ref();
+        }
+    }
+}
