@@ -118,6 +118,9 @@ fn parity(rest: &[String]) -> Result {
 }
 
 fn chaos(rest: &[String]) -> Result {
+    if rest.iter().any(|arg| arg == "--backup") {
+        shell::server()?;
+    }
     let server = ["build", "--release", "--quiet", "--locked", "-p", "cetera", "--features", "fault-hooks"];
     shell::cargo(&[&server[..], &["--bin", "cetera-faults"]].concat(), &[])?;
     shell::cargo(&["run", "--release", "--quiet", "--locked", "-p", "cetera-chaos", "--"], rest)

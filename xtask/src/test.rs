@@ -7,8 +7,8 @@ use crate::shell::{self, Result, WORKSPACE, binary, say, script, tool};
 use crate::{check, console, surface, tutorial, upstream, weekly};
 
 /// Two short chaos runs, of two rounds each.
-const CHAOS: [[&str; 6]; 2] =
-    [["--members", "1", "--seconds", "16", "--round", "8"], ["--members", "3", "--seconds", "30", "--round", "15"]];
+const CHAOS: [&[&str]; 2] =
+    [&["--members=1", "--seconds=16", "--round=8"], &["--members=3", "--seconds=30", "--round=15", "--backup"]];
 
 /// Selects the simulator with the injected bugs compiled in. They stay inactive unless a run asks for one.
 const SIMULATOR: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--features=plants"];

@@ -8,6 +8,7 @@
 //! namespaces, which isolate its faults from the rest of the machine and disappear when it exits.
 
 pub mod auth;
+pub mod backup;
 pub mod clients;
 pub mod conn;
 pub mod disk;

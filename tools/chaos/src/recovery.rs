@@ -10,6 +10,7 @@ use cetera_proto::services::MethodId;
 use cetera_rng::Rng;
 use tokio::time::{sleep, timeout};
 
+use crate::backup::Archive;
 use crate::conn::Reply;
 use crate::load::{self, Phase, Shared};
 use crate::member::{Member, SERVE_TIMEOUT};
@@ -41,6 +42,7 @@ pub async fn verify(
     harness: &Rc<Harness>,
     shared: &Rc<Shared>,
     mut load: load::Load,
+    archive: Option<&Archive>,
     rng: &mut Rng,
 ) -> Result<Recovery, String> {
     let started = Instant::now();
@@ -81,6 +83,10 @@ pub async fn verify(
     if before.compact_revision == after.compact_revision && before.hash != after.hash {
         let (before, after) = (before.hash, after.hash);
         return Err(format!("HashKV at {head} changed from {before} to {after} after a restart"));
+    }
+    if let Some(archive) = archive {
+        archive.verify(&after).await?;
+        harness.note("restored the final state from the archive".to_owned());
     }
     Ok(Recovery { recovered, states_compared: equal_states(harness).await? })
 }

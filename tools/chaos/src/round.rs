@@ -11,6 +11,7 @@ use cetera_testbed::process::Launch;
 use tokio::time::sleep;
 
 use crate::auth;
+use crate::backup::Archive;
 use crate::disk::{self, Disk, Hooks};
 use crate::kind::Kind;
 use crate::load::{self, Route, Shared};
@@ -51,6 +52,8 @@ pub struct Plan {
     pub faults: Vec<Kind>,
     /// Longest pause before a fault. If `None`, the seed picks it.
     pub gap: Option<Duration>,
+    /// Enables continuous backup, and names the program that restores the archive.
+    pub backup: Option<PathBuf>,
 }
 
 /// The results of a round.
@@ -105,7 +108,8 @@ impl Round {
 /// Runs a round, stops its members and keeps their data. Fails only if the round could not run.
 pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, String> {
     let mut rng = Rng::new(plan.seed);
-    let (harness, routes) = set_up(plan, sandbox, &mut rng).await?;
+    let archive = plan.backup.as_ref().map(|binary| Archive::create(binary, &plan.dir)).transpose()?;
+    let (harness, routes) = set_up(plan, archive.as_ref(), sandbox, &mut rng).await?;
     for member in &harness.members {
         member.start()?;
     }
@@ -167,7 +171,7 @@ pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, Stri
     sleep(plan.duration.saturating_sub(started.elapsed())).await;
     lanes.shutdown().await;
     harness.heal()?;
-    let recovery = match recovery::verify(&harness, &shared, load, &mut rng).await {
+    let recovery = match recovery::verify(&harness, &shared, load, archive.as_ref(), &mut rng).await {
         Ok(recovery) => Some(recovery),
         Err(message) => {
             harness.report(message);
@@ -212,7 +216,12 @@ pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, Stri
     })
 }
 
-async fn set_up(plan: &Plan, sandbox: &Rc<Sandbox>, rng: &mut Rng) -> Result<(Rc<Harness>, Vec<Route>), String> {
+async fn set_up(
+    plan: &Plan,
+    archive: Option<&Archive>,
+    sandbox: &Rc<Sandbox>,
+    rng: &mut Rng,
+) -> Result<(Rc<Harness>, Vec<Route>), String> {
     let small_disk = sandbox.isolated && rng.chance(50);
     let drift_ppm = [0, 0, 1_000, 50_000, -50_000][rng.within(0, 5) as usize];
     let (mut proxies, mut routes) = (Vec::new(), Vec::new());
@@ -239,6 +248,7 @@ async fn set_up(plan: &Plan, sandbox: &Rc<Sandbox>, rng: &mut Rng) -> Result<(Rc
         hooks.set(&[("clock_drift_ppm", if rng.chance(70) { drift_ppm } else { 0 })])?;
         launch.flags.clone_from(&flags);
         launch.flags.extend(auth::FLAGS.map(str::to_owned));
+        launch.flags.extend(archive.into_iter().flat_map(Archive::flags));
         // Diagnosing a violation needs this level.
         launch.log_level = "info";
         launch.env = small_files(rng);

@@ -43,6 +43,8 @@ pub struct Options {
     pub faults: Vec<Kind>,
     /// Longest pause before a fault. If `None`, the seed picks it.
     pub gap: Option<Duration>,
+    /// Enables continuous backup, and names the program that restores the archive.
+    pub backup: Option<PathBuf>,
     /// Makes it an error if some kind of fault cannot be injected on this machine.
     pub require_all_faults: bool,
 }
@@ -140,6 +142,7 @@ async fn rounds(options: &Options, sandbox: &Rc<Sandbox>, dir: &Path, totals: &m
             seed: rng.next_u64(),
             faults: options.faults.clone(),
             gap: options.gap,
+            backup: options.backup.clone(),
         };
         let round = round::run_round(&plan, sandbox).await.map_err(|message| format!("round {number}: {message}"))?;
         totals.add_round(number, &plan, round)?;

@@ -26,6 +26,11 @@ fn options() -> Result<Options, String> {
             option::<usize>("etcd-members", "How many of the members run etcd").requires("etcd"),
             cli::dir_option(),
             option::<String>("faults", "Inject only these faults (comma-separated)"),
+            Arg::new("backup")
+                .long("backup")
+                .help("Enable continuous backup, and restore the archive after each round")
+                .conflicts_with("etcd")
+                .action(ArgAction::SetTrue),
             Arg::new("all-faults")
                 .long("all-faults")
                 .help("Fail if this machine cannot inject every kind of fault")
@@ -48,6 +53,7 @@ fn options() -> Result<Options, String> {
         dir: cli::dir(&args),
         faults: Kind::named(&names)?,
         gap: None,
+        backup: args.get_flag("backup").then(|| cli::program(&args, "binary", "cetera")).transpose()?,
         require_all_faults: args.get_flag("all-faults"),
     })
 }

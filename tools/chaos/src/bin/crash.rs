@@ -35,6 +35,7 @@ fn options() -> Result<Options, String> {
         dir: cli::dir(&args),
         faults: vec![Kind::Kill, Kind::KillInStart],
         gap: Some(GAP),
+        backup: None,
         require_all_faults: false,
     })
 }
