@@ -125,8 +125,9 @@ fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
     }
     let (status, text) = member.server.await_exit();
     assert_eq!(status.code(), Some(1), "{text}");
-    // Who waited for the member in vain may have waited for long.
-    let is_complaint = |line: &&str| !["\"level\":\"info\"", "took too long"].iter().any(|other| line.contains(other));
+    // The last request waits until the member exits, so it may be logged as slow.
+    let expected = ["\"level\":\"info\"", "took too long", "request stats"];
+    let is_complaint = |line: &&str| !expected.iter().any(|other| line.contains(other));
     let complaints: Vec<&str> = text.lines().filter(|line| !line.is_empty()).filter(is_complaint).collect();
     assert!(complaints.len() == 1 && complaints[0].contains("revision log: write segment-"), "{complaints:#?}");
     std::fs::rename(&away, &log).expect("moved back");
