@@ -218,6 +218,7 @@ async fn fill(address: &str) {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn large_ranges_do_not_delay_small_responses() {
     let dir = tempfile::tempdir().expect("a directory");
     let program = std::env::var_os("CETERA_DELAYS_SERVER").map_or(env!("CARGO_BIN_EXE_cetera").into(), PathBuf::from);

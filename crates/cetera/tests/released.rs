@@ -182,6 +182,7 @@ fn assert_has_restored_data(members: &[Member]) {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_restored_member_grows_to_three() {
     for name in ["unstarted", "started"] {
         let (_lock, folder) = unpack("restored");
@@ -205,6 +206,7 @@ fn members_that_joined_without_the_restored_data_are_repaired() {
 
 /// The members joined with `--max-learners=3`, which their logs do not record.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_migrated_cluster_keeps_its_members_without_the_learner_limit() {
     let (_lock, folder) = unpack("migrated");
     let members = [1, 2, 3].map(|n| Member::start(folder.path(), &format!("m{n}"), &format!("127.0.77.{n}")));
@@ -230,6 +232,7 @@ fn an_archive_restores_although_the_learner_limit_changed_after_its_base() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn an_archive_is_continued() {
     let (_lock, folder) = unpack("continued");
     let (url, key) = (format!("file://{}/encrypted", folder.path().display()), folder.path().join("key"));
@@ -258,6 +261,7 @@ fn an_archive_is_continued() {
 
 /// The old release granted a range for that permission. Its writes remain, but the permission now grants nothing.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_restored_permission_with_an_empty_key_grants_nothing() {
     let (_lock, folder) = unpack("keyless");
     for _ in 0..2 {

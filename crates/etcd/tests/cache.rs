@@ -66,6 +66,7 @@ async fn the_cache_reloads_after_missing_compacted_history() {
 }
 
 #[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn subscribers_read_at_their_own_pace() {
     const EVENTS: usize = 5000;
     let (_server, client, _gate) = start().await;

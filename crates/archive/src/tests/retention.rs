@@ -108,6 +108,7 @@ impl Promise {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_crash_at_any_call_keeps_the_promise_and_the_next_cleanup_finishes() {
     let (mut crashes, mut fallbacks) = (0, 0);
     for seed in 0..40 {

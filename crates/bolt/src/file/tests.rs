@@ -113,6 +113,7 @@ fn pages(file: &[u8], page_bytes: usize) -> Vec<(usize, u16, usize)> {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_flipped_byte_fails_the_read_or_changes_its_result() {
     let (buckets, mut rng) = (small(), Rng::new(1));
     let file = write(&buckets, 1 << 10);

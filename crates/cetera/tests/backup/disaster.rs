@@ -12,6 +12,7 @@ use crate::load::{Load, PASSWORD, may_expire, scale};
 use crate::recovery::{restore_cluster, windows};
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_cluster_that_loses_every_disk_is_restored_and_replaced() {
     let archive = Archive::new();
     let flags: Vec<&str> = FAST.into_iter().filter(|flag| !flag.starts_with("--backup-interval")).collect();

@@ -18,6 +18,7 @@ fn assert_clutter_kept(site: &Site, dir: &str) {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn start_and_restore_accept_prepared_directories() {
     let site = site_with_snapshot();
     let layouts = [

@@ -114,6 +114,7 @@ fn the_audit_log_records_users_and_their_changes() {
 
 /// A pipe that nobody reads is a disk that stands still.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_slow_audit_log_blocks_no_request_and_reports_dropped_records() {
     const PUTS: usize = 400;
     let dir = tempfile::tempdir().expect("a directory");

@@ -178,6 +178,7 @@ fn a_bootstrap_with_wrong_flags_is_reported() {
 
 /// B-6: two of three are lost for good.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn force_new_cluster_lets_the_last_member_continue_alone() {
     let dir = tempfile::tempdir().expect("a directory");
     let places = three(&dir);
@@ -293,6 +294,7 @@ fn id_of(endpoint: &str, place: &Place) -> String {
 
 /// B-2, B-7, R-5: one joins, is removed, and stays out.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_member_joins_and_once_removed_stays_out() {
     let dir = tempfile::tempdir().expect("a directory");
     let [one, two, three] = three(&dir);

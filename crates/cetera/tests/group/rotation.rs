@@ -216,6 +216,7 @@ async fn renew(places: &[Place], members: &[Files], clients: &Files, load: &Load
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn no_request_fails_while_certificates_are_renewed() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut places = three(&dir);

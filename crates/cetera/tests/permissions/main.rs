@@ -136,6 +136,7 @@ impl Stage {
 
 /// J-14.
 #[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn every_rpc_is_authorized_correctly_for_every_caller() {
     let mut stage = Stage::set("plain", &[], false).await;
     let rows = table::rows();

@@ -383,6 +383,7 @@ fn every_page_and_listener_has_a_policy() {
 }
 
 #[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn a_member_serves_each_route_only_where_and_to_whom_it_is_declared() {
     let (deployment, listeners) = member(&[
         ("--listen-client-urls", EVERYTHING),

@@ -254,6 +254,7 @@ fn a_record_that_is_rewritten_and_then_compacted_is_released_once() {
 
 /// Without this limit, one slice could block the writer for seconds.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_slice_of_compaction_copies_few_long_histories() {
     const REVISIONS: usize = SLICE_REVISIONS * 2 / 3;
     let mut store = empty_store(16 << 20);

@@ -83,6 +83,7 @@ fn walked(entries: &[Entry], (prefix, delimiter): (&[u8], &[u8]), depth_max: usi
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn folders_match_a_full_scan_of_keys_and_history() {
     for seed in 0..40 {
         let mut rng = Rng::new(seed);

@@ -47,6 +47,7 @@ fn indexed(store: &mut Store) -> Kept {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn kept_records_do_not_depend_on_compaction_progress() {
     let mut rng = Rng::new(11);
     let mut store = empty_store(4096);

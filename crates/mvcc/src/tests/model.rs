@@ -606,6 +606,7 @@ fn run(seed: u64) -> Coverage {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn random_histories_match_the_naive_store() {
     let mut total = Coverage::default();
     for seed in 0..40 {

@@ -39,6 +39,7 @@ fn a_restarted_leader_catches_up_a_lagging_follower() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn the_retained_log_is_bounded_in_a_cluster_and_empty_for_a_single_member() {
     let grown = |members: usize, entries: usize| {
         let mut cluster = Cluster::with_checkpoints(members, 12 << 10);

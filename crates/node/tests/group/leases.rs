@@ -38,6 +38,7 @@ fn a_lease_expires_on_all_members_after_its_ttl() {
 
 /// All get the same deadline from a new leader, and while they end nothing else is done.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn large_leases_with_the_same_deadline_are_revoked_in_turn() {
     const KEYS: usize = 1_000;
     const LEASES: usize = 40;

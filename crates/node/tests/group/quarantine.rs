@@ -81,6 +81,7 @@ fn assert_whole(cluster: &Cluster, at: usize, dir: &Path, keys: usize, only_here
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn the_state_at_the_fence_survives_checkpoints_restarts_and_raft_snapshots() {
     for (keys, lags) in [(3, false), (300, false), (3, true), (300, true)] {
         let (mut cluster, leader, faulty) = cluster_with(keys);

@@ -263,6 +263,7 @@ fn removing_a_member_cancels_its_snapshot_transfer() {
 
 /// The laggard's machine stops at each of its disk operations in turn, and starts again.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_crash_at_any_operation_leaves_the_old_state_or_the_new() {
     let mut op = 0;
     let mut finished = false;

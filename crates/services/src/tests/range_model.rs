@@ -281,11 +281,13 @@ fn check_combinations(seed: u64, sizes: ResponseSizes, stride: usize) {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn small_responses_match_the_model() {
     check_combinations(1, ResponseSizes::default(), 1);
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn responses_in_parts_match_the_model() {
     check_combinations(2, ResponseSizes { inline_bytes: 0, part_bytes: 250 }, 7);
 }

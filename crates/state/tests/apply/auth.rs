@@ -383,6 +383,7 @@ fn permission_errors_reveal_nothing_about_keys() {
 
 /// users and roles are in a checkpoint, and in the hash; a state that never had any writes what it always wrote.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn checkpoints_carry_users_and_roles() {
     const AUTH: u8 = 0x22;
     let mut m = Machine::new();

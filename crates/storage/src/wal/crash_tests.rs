@@ -248,6 +248,7 @@ fn run(seed: u64, lying: bool) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn no_seed_loses_or_invents_anything() {
     for seed in 0..3000 {
         if let Err(error) = run(seed, false) {
@@ -257,6 +258,7 @@ fn no_seed_loses_or_invents_anything() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_crash_at_any_operation_is_recoverable() {
     for seed in 0..6 {
         let script = |stop_after: Option<u64>, crash: u64| -> Result<u64, String> {

@@ -8,6 +8,7 @@ use super::{Site, await_page};
 use crate::member::{CETERA, ctl};
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn an_existing_cluster_adopts_auto_and_replaces_every_member() {
     let mut site = Site { flags: vec!["--initial-cluster-state=new".to_owned()], ..Site::new(3) }.bootstrap();
     site.flags.clear();
@@ -25,6 +26,7 @@ fn an_existing_cluster_adopts_auto_and_replaces_every_member() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_cluster_grows_shrinks_and_grows_again_on_the_same_volumes() {
     let mut site = Site { flags: vec!["--wal-dir={}.wal".to_owned()], ..Site::new(1) }.bootstrap();
     site.size = 3;
@@ -52,6 +54,7 @@ fn a_cluster_grows_shrinks_and_grows_again_on_the_same_volumes() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_wiped_member_whose_list_predates_the_others_rejoins() {
     let mut site = Site::new(1).bootstrap();
     site.size = 3;
@@ -63,6 +66,7 @@ fn a_wiped_member_whose_list_predates_the_others_rejoins() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_member_that_was_removed_while_it_was_down_rejoins_and_keeps_its_data() {
     let mut site = Site::new(3).bootstrap();
     site.members[2] = None;
@@ -94,6 +98,7 @@ fn with_auth(mut site: Site) -> Site {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn with_auth_and_no_peer_certificates_only_known_addresses_join() {
     let mut site = with_auth(Site::new(3)).bootstrap();
     let error = ctl(&site.places[0].client, &["get", "key"]).expect_err("it needs a login");

@@ -5,6 +5,7 @@ use crate::cluster;
 use crate::member::{Place, ctl};
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_bootstrap_waits_for_every_member_and_for_equal_lists() {
     let mut site = Site::new(3);
     (0..2).for_each(|at| site.start(at, &[]));
@@ -40,6 +41,7 @@ fn a_duplicate_name_or_a_wrong_token_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_volume_from_another_cluster_is_kept_and_never_served() {
     let mut site = Site::new(1).bootstrap();
     let foreign = site.dir.path().join("foreign");
@@ -62,6 +64,7 @@ fn a_volume_from_another_cluster_is_kept_and_never_served() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_lost_majority_waits_for_the_operator() {
     let mut site = Site::new(3).bootstrap();
     let request = site.places[2].data.join("force-new-cluster");

@@ -14,6 +14,7 @@ fn revision(site: &Site) -> i64 {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn the_backup_is_restored_only_when_every_member_opts_in() {
     let mut site = Site::new(3);
     let url = format!("file://{}/backup", site.dir.path().display());

@@ -449,6 +449,7 @@ impl Model {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn every_watcher_matches_the_model() {
     let mut total = Counts::default();
     for seed in 0..300 {
