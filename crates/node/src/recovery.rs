@@ -25,7 +25,7 @@
 //! - A joiner never replays the log onto a state that lacks restored data (see `identity::first_offered`).
 
 mod alone;
-mod identity;
+pub(crate) mod identity;
 pub mod ownership;
 mod restored;
 

@@ -227,6 +227,15 @@ impl MemoryLog {
         self.terms.forget_below(self.first() - 1);
     }
 
+    /// Removes the entries through this index from the log, in memory as well as on disk.
+    pub(crate) fn forget(&mut self, through: u64) {
+        while let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= through) {
+            self.before = (entry.index, entry.term);
+            self.bytes -= entry.data.len();
+        }
+        self.released(through);
+    }
+
     pub(crate) fn get(&self, index: u64) -> Option<&Entry> {
         self.entries.get(usize::try_from(index.checked_sub(self.before.0 + 1)?).ok()?)
     }

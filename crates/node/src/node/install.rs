@@ -27,6 +27,7 @@ use crate::event::{Effects, Fatal, Rejection};
 use crate::health::Trust;
 use crate::history::History;
 use crate::job::{CatchUp, Job};
+use crate::recovery::identity::first_offered;
 use crate::snapshot::PreparedSnapshot;
 
 impl Node {
@@ -110,6 +111,8 @@ impl Node {
             return Err(Fatal("the repaired state has a different membership; restart this member".into()));
         }
         self.replace_state(state, (index, log), effects)?;
+        // The new state may have restored data that the log does not describe.
+        self.group.withhold((first_offered(self.peers.history(), &self.retention.wal) - 1).min(index));
         // A checkpoint releases the write-ahead log entries that were retained for the repair.
         self.checkpoints.expedite(&self.published.view);
         Ok(())

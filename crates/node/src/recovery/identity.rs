@@ -89,6 +89,6 @@ impl Found<'_> {
 /// The checkpoint may hold restored data that no entry describes, so a joiner must not replay the log onto an empty
 /// state: it needs a snapshot. In a legacy history of unknown origin, the same applies to an initial member that starts
 /// late.
-pub(super) fn first_offered(history: History, log: &WalReader) -> u64 {
+pub(crate) fn first_offered(history: History, log: &WalReader) -> u64 {
     bootstrap_end(log) + if history.origin == 0 { 2 } else { 1 }
 }

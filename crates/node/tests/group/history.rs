@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use cetera_node::Unarchived;
+use cetera_node::event::Event;
 use cetera_node::history::Conflict;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -93,6 +95,38 @@ fn joiners_receive_the_restored_state() {
     }
 }
 
+#[test]
+fn a_repaired_member_sends_a_joiner_the_restored_state() {
+    let mut cluster = restored(&["a"; 3]);
+    cluster.crash(2);
+    remove_restored_data(&cluster, 2);
+    cluster.start(2);
+    // The member retains its whole log for the archive.
+    cluster.step(2, vec![Event::Archived(Unarchived { after: 0, max_bytes: u64::MAX })]);
+    serve(&mut cluster, &[0, 1], "b");
+    let leader = cluster.elect(None);
+    cluster.change(leader, ConfChangeAddLearnerNode, 3, false);
+    cluster.tick(seconds(20));
+    assert_eq!(keys(&cluster, 2), ["a", "b"]);
+    let leader = cluster.elect(None);
+    cluster.transfer(leader, Some(2));
+    cluster.tick(5);
+    assert_eq!(cluster.leader(), Some(2));
+    let joiner = cluster.join();
+    run_unfenced(&mut cluster);
+    assert_eq!([2, joiner].map(|at| cluster.files(at, "wrong-state").len()), [1, 0], "repairs");
+    assert_eq!(keys(&cluster, joiner), ["a", "b"]);
+}
+
+/// Leaves a stopped member with only its log, as release 0.1.0 left a joiner.
+fn remove_restored_data(cluster: &Cluster, at: usize) {
+    for dir in ["checkpoint", "log"] {
+        for name in cluster.files(at, dir) {
+            cluster.hosts[at].vfs.remove(&Path::new("/data/member").join(dir).join(name)).expect("a file");
+        }
+    }
+}
+
 /// Release 0.1.0 sent joiners only the log, so they lack the restored data and its compaction.
 #[test]
 fn a_lagging_member_with_the_only_copy_of_restored_data_fences_itself_instead_of_catching_up() {
@@ -104,11 +138,7 @@ fn a_lagging_member_with_the_only_copy_of_restored_data_fences_itself_instead_of
     serve(&mut cluster, &[0, 1, 2], "b");
     (0..3).for_each(|at| cluster.forget_history(at));
     for at in [1, 2] {
-        for dir in ["checkpoint", "log"] {
-            for name in cluster.files(at, dir) {
-                cluster.hosts[at].vfs.remove(&Path::new("/data/member").join(dir).join(name)).expect("a file");
-            }
-        }
+        remove_restored_data(&cluster, at);
         cluster.start(at);
     }
     let leader = cluster.elect(None);

@@ -151,6 +151,13 @@ impl Group {
         self.raw.mut_store().released(through);
     }
 
+    /// Stops sending the entries through this index, which must be applied and durable. A member that lacks them gets a
+    /// snapshot.
+    pub fn withhold(&mut self, through: u64) {
+        self.applied(through);
+        self.raw.mut_store().forget(through);
+    }
+
     /// Reports that messages to `member` were lost, so that unacknowledged entries are sent again.
     pub fn report_unreachable(&mut self, member: u64) {
         self.raw.report_unreachable(member);
