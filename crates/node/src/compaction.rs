@@ -33,10 +33,10 @@ impl Compaction {
     }
 
     /// Plans a rewrite. The garbage of a pass waits until it ends, or a rewrite would copy records that the pass is
-    /// about to drop.
+    /// about to drop, which can fill a nearly full disk.
     pub(crate) fn plan_rewrite(&mut self, store: &mut Store) -> Option<StoreRewrite> {
         let finished = Some(store.compaction_finished());
-        if store.is_compacting() && self.rewritten == finished && !store.log().is_low_on_space() {
+        if store.is_compacting() && self.rewritten == finished {
             return None;
         }
         let plan = store.plan_rewrite(limits::REWRITE_BYTES_MAX);

@@ -44,6 +44,26 @@ fn all_garbage_is_reclaimed_when_the_disk_is_nearly_full() {
     assert!(after < 950 << 10 && retired == 0, "{after} bytes for 800,000 that live");
 }
 
+#[test]
+fn a_nearly_full_disk_gets_no_copies_of_records_that_compaction_is_dropping() {
+    let mut cluster = Cluster::new(1);
+    let only = cluster.elect(None);
+    for n in 0..10_000 {
+        cluster.put(only, "key", &format!("{n:020}"));
+    }
+    cluster.node_mut(only).set_disk_space(0, true);
+    cluster.tick(10);
+    let (before, _) = cluster.revision_log_bytes(only);
+    cluster.compact(only);
+    assert!(cluster.node(only).state().store().is_compacting());
+    while cluster.node(only).state().store().is_compacting() {
+        assert_eq!(cluster.revision_log_bytes(only), (before, 0));
+        cluster.tick(1);
+    }
+    cluster.tick(200);
+    assert!(cluster.revision_log_bytes(only).0 < before / 3);
+}
+
 /// Of a large store the next checkpoint may be further than what rewrites may leave behind until then.
 #[test]
 fn rewrites_do_not_wait_for_a_distant_checkpoint() {
