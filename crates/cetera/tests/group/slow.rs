@@ -33,8 +33,26 @@ fn a_slow_request_names_its_client_its_keys_and_the_disk() {
     assert_eq!((&trace["operation"], &trace["detail"]), (&"Put".into(), &"{put:<key:\"a key\" >}".into()), "{trace}");
     assert_eq!(line("request stats")["response type"], "/etcdserverpb.KV/Put");
     assert!(!member.log().contains("never told"));
-    let metrics = http_get(place.client.trim_start_matches("http://"), "/metrics").expect("a response");
-    let pause = "cetera_longest_pause_seconds{cause=\"disk\",stage=\"sync\"} ";
-    let seconds = metrics.lines().find_map(|line| line.strip_prefix(pause)?.parse::<f64>().ok());
+    let seconds = longest_pause(&place, "sync", "disk");
     assert!(seconds >= Some(0.4), "{seconds:?}");
+}
+
+#[test]
+fn a_stall_of_an_idle_member_is_reported_as_a_lack_of_cpu() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let place = Place::new("one", dir.path());
+    let mut member = place.start_with(&[&cluster(&[&place])], &[]);
+    member.await_serving();
+    ctl(&place.client, &["get", "key"]).expect("the read succeeds");
+    member.pause();
+    // The stall must outlast an idle tick.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    member.resume();
+    cetera_testbed::wait::until("the stall is reported", || longest_pause(&place, "frontend_queue", "cpu") > Some(0.9));
+}
+
+fn longest_pause(place: &Place, stage: &str, cause: &str) -> Option<f64> {
+    let metrics = http_get(place.client.trim_start_matches("http://"), "/metrics").expect("a response");
+    let series = format!("cetera_longest_pause_seconds{{cause=\"{cause}\",stage=\"{stage}\"}} ");
+    metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok())
 }

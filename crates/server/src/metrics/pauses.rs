@@ -22,7 +22,7 @@ pub(crate) enum Pause {
     NodeQueue(Wait),
     /// Entries waited for the log thread.
     LogQueue(Wait),
-    /// Replies and watch events waited for a frontend thread.
+    /// Replies, watch events or a timer waited for a frontend thread.
     FrontendQueue,
 }
 

@@ -10,6 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use cetera_log as log;
 use cetera_node::event::Ticket;
 use cetera_services::status::Error;
 pub use cetera_services::{Work, WorkKind};
@@ -40,6 +41,7 @@ struct State {
     threads: Vec<JoinHandle<()>>,
     /// Work that is queued or running.
     unfinished: usize,
+    has_warned: bool,
     has_ended: bool,
 }
 
@@ -73,8 +75,14 @@ impl Pools {
         }
         if state.threads.len() < pool.threads_max.min(state.unfinished + 1) {
             let (pool, node) = (Arc::clone(pool), node.clone());
-            // If the thread does not start, the others do the work.
-            state.threads.extend(thread::Builder::new().name(pool.name.into()).spawn(move || pool.run(&node)));
+            match thread::Builder::new().name(pool.name.into()).spawn(move || pool.run(&node)) {
+                Ok(thread) => state.threads.push(thread),
+                Err(_) if std::mem::replace(&mut state.has_warned, true) => {}
+                Err(error) => log::warning!(
+                    "failed to start a worker thread, so requests may be rejected; raise ulimit -u or the pids limit",
+                    "error" = log::Shown(error)
+                ),
+            }
         }
         if state.threads.is_empty() || state.queue.len() >= WAITING_MAX {
             return Err(Error::RequestTooManyRequests);

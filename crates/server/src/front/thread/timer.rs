@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Sleep};
 
+use crate::metrics::pauses::{self, Pause};
+
 /// Interval between service ticks and deadline checks.
 const TICK: Duration = Duration::from_millis(100);
 /// The tick for the shortest progress interval, 100 ms. Notifications are sent on ticks, so [`TICK`] would double it.
 const TICK_MIN: Duration = Duration::from_millis(10);
 /// Even an idle thread must notice a change in the member's health, and let go of old states.
 pub(super) const IDLE_TICK: Duration = Duration::from_secs(1);
+/// How late Tokio's timers fire on an idle machine.
+const PRECISION: Duration = Duration::from_millis(2);
 
 pub(super) struct Timer {
     busy: Duration,
@@ -21,15 +25,15 @@ pub(super) struct Timer {
 }
 
 impl Timer {
-    /// The ticks delay progress notifications by at most a tenth of their interval. Zero means the default.
+    /// The ticks delay progress notifications by a small part of their interval. Zero means the default.
     pub(super) fn new(progress_interval: Duration) -> Timer {
-        let [busy, idle] = [TICK, IDLE_TICK].map(|most| {
-            if progress_interval.is_zero() { most } else { (progress_interval / 10).clamp(TICK_MIN, most) }
+        let [busy, idle] = [(TICK, 10), (IDLE_TICK, 100)].map(|(most, parts)| {
+            if progress_interval.is_zero() { most } else { (progress_interval / parts).clamp(TICK_MIN, most) }
         });
         let now = Instant::now();
         Timer {
             busy,
-            idle,
+            idle: idle.max(busy),
             ticked_at: now.checked_sub(busy).unwrap_or(now),
             sleep: Box::pin(tokio::time::sleep_until(now)),
         }
@@ -41,6 +45,8 @@ impl Timer {
         let is_due = now >= self.ticked_at + self.busy;
         if is_due {
             self.ticked_at = now;
+            // On a quiet member, only a late tick reveals that the process was stalled.
+            pauses::record(Pause::FrontendQueue, now.saturating_duration_since(self.sleep.deadline() + PRECISION));
         }
         is_due
     }
