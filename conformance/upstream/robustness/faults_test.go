@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/tests/v3/framework/e2e"
 	"go.etcd.io/etcd/tests/v3/robustness/failpoint"
 	"go.etcd.io/etcd/tests/v3/robustness/identity"
@@ -24,10 +26,44 @@ var faults = []struct {
 	{"Kill", failpoint.KillFailpoint, false},
 	{"KillLeader", repeatedKill{Failpoint: failpoint.KillFailpoint}, true},
 	{"KillAll", repeatedKill{Failpoint: failpoint.KillFailpoint, allMembers: true}, true},
-	{"Blackhole", failpoint.BlackholePeerNetwork, true},
-	{"Delay", failpoint.DelayPeerNetwork, true},
-	{"Drop", failpoint.DropPeerNetwork, true},
+	{"Blackhole", networkFault{failpoint.BlackholePeerNetwork}, true},
+	{"Delay", networkFault{failpoint.DelayPeerNetwork}, true},
+	{"Drop", networkFault{failpoint.DropPeerNetwork}, true},
 	{"Replace", failpoint.MemberReplace, true},
+}
+
+// networkFault waits for the members to recover after a fault. etcd's suite checks their gRPC health immediately, when a
+// member that was cut off can still be stale and report NOT_SERVING (G-15).
+type networkFault struct{ failpoint.Failpoint }
+
+func (f networkFault) Inject(
+	ctx context.Context, t *testing.T, lg *zap.Logger, cluster *e2e.EtcdProcessCluster, start time.Time, ids identity.Provider,
+) ([]report.ClientReport, error) {
+	reports, err := f.Failpoint.Inject(ctx, t, lg, cluster, start, ids)
+	for _, member := range cluster.Procs {
+		err = errors.Join(err, awaitServing(ctx, member))
+	}
+	return reports, err
+}
+
+func awaitServing(ctx context.Context, member e2e.EtcdProcess) error {
+	client, err := clientv3.New(clientv3.Config{Endpoints: member.EndpointsGRPC(), Logger: zap.NewNop()})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	// A linearizable read proves that the member has reached a leader since the fault.
+	for ctx.Err() == nil {
+		if _, err := client.Get(ctx, "health"); err == nil {
+			break
+		}
+	}
+	changes, err := healthpb.NewHealthClient(client.ActiveConnection()).Watch(ctx, &healthpb.HealthCheckRequest{})
+	var health *healthpb.HealthCheckResponse
+	for err == nil && health.GetStatus() != healthpb.HealthCheckResponse_SERVING {
+		health, err = changes.Recv()
+	}
+	return err
 }
 
 // repeatedKill sends SIGKILL to the leader or to all members and restarts them, three times.

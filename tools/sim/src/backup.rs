@@ -203,4 +203,8 @@ impl Backup {
         let timeline = records::read(&store, &layout::timeline(number)).expect("timelines are readable")?;
         Some(Catalog::load(&store, number, timeline).expect("the copy has no faults"))
     }
+
+    pub(crate) fn last_catalog(&self) -> Option<Catalog> {
+        (1..u32::MAX).map_while(|number| self.catalog(number)).last()
+    }
 }

@@ -24,8 +24,7 @@ impl World {
     /// Returns whether the cluster has settled, and the archive's last window and head reach its state.
     pub(crate) fn is_archived(&mut self) -> bool {
         let is_settled = self.is_settled();
-        let Some(catalog) = self.core.backup.as_ref().filter(|_| is_settled).and_then(|backup| backup.catalog(1))
-        else {
+        let Some(catalog) = self.core.backup.as_ref().filter(|_| is_settled).and_then(Backup::last_catalog) else {
             return false;
         };
         let head = catalog.head.as_ref().filter(|head| head.restorable).map(|head| head.mark.index);
@@ -50,9 +49,10 @@ impl World {
         let backup = self.core.backup.as_mut().expect("the run has a backup");
         let restorer = Restorer::new(&backup.store).map_err(|error| error.to_string())?;
         let archive = &restorer.archive;
-        let [catalog] = &archive.catalogs[..] else {
+        let (catalog, earlier) = archive.catalogs.split_last().ok_or("the archive has no timeline")?;
+        if !earlier.iter().all(needs_log_for_proof) {
             return Err(format!("one history has {} timelines", archive.catalogs.len()));
-        };
+        }
         let windows = catalog.windows();
         backup.count("gaps", windows.len() as u64 - 1);
         let verified = verify(&restorer.reader(), archive, catalog).map_err(|error| error.to_string())?;
@@ -89,6 +89,13 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// Returns whether a timeline ends after a term's first entry but before its first request. A leader whose log no longer
+/// reaches back to that entry cannot prove that it continues the timeline, and starts another.
+fn needs_log_for_proof(catalog: &Catalog) -> bool {
+    let end = catalog.head.as_ref().and_then(|head| Some((head.epoch?, head.mark.index)));
+    end.is_some_and(|(epoch, index)| epoch.mark.0 == 0 && index > epoch.first_index)
 }
 
 /// Returns the first and the last recorded revision of each window, some random ones, and a random time.

@@ -43,7 +43,7 @@ const SNAPSHOT_JOBS: u64 = 3;
 const FOLLOW_UP_JOBS: u64 = 16;
 /// Events in flight reach their watchers within this time.
 const DRAIN_US: u64 = 1_500_000;
-/// The archive catches up within this time after its store heals, including the archiver's backoff.
+/// The archive advances within this time after its store heals, including the archiver's backoff.
 pub(crate) const ARCHIVE_US: u64 = 120_000_000;
 /// A run that exceeds this duration has failed.
 const RUN_US_MAX: u64 = 1_200_000_000;
@@ -274,6 +274,8 @@ fn settle(world: &mut World, at_most_us: u64) -> Option<i64> {
             return drained;
         }
         drained = revision;
+        // With a small send budget, watchers that resume far behind need many round trips.
+        until(world, SETTLE_US, |world| !world.hosts.iter().any(|host| host.is_sending()));
         until(world, DRAIN_US, |_| false);
     }
     None
@@ -345,7 +347,16 @@ fn heal_backup(world: &mut World) -> Result<(), String> {
 }
 
 fn catch_up(world: &mut World) -> Result<(), String> {
-    until(world, ARCHIVE_US, World::is_archived).then_some(()).ok_or("the archive does not catch up".to_owned())
+    let mut reached = None;
+    // With tiny chunks, a long outage leaves more uploads than fit in the timeout.
+    while !until(world, ARCHIVE_US, World::is_archived) {
+        let end = world.backup().last_catalog().and_then(|it| it.windows().last().map(|window| window.to.index));
+        if end <= reached || world.core.now_us > RUN_US_MAX {
+            return Err(format!("the archive does not catch up, and ends at entry {end:?}"));
+        }
+        reached = end;
+    }
+    Ok(())
 }
 
 /// Runs a check if the members archive.

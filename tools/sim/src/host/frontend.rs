@@ -70,6 +70,12 @@ impl Frontend {
 }
 
 impl Host {
+    /// Returns whether any stream has messages in flight or more to send.
+    pub(crate) fn is_sending(&self) -> bool {
+        let mut frontends = self.process.iter().flat_map(|process| &process.frontends);
+        frontends.any(|it| it.scheduled || it.calls.values().any(|call| call.stream && call.unsent > 0))
+    }
+
     pub(super) fn wake_frontend(&mut self, frontend: u16, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
         let this = &mut process.frontends[usize::from(frontend)];
