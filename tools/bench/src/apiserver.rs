@@ -21,7 +21,6 @@ use crate::suite::{Benchmark, Job, setting, window};
 #[derive(Debug)]
 pub struct ApiServer {
     program: PathBuf,
-    runs: usize,
     window: Duration,
     pods: usize,
     writes_per_second: f64,
@@ -36,7 +35,6 @@ impl Benchmark for ApiServer {
     fn args() -> Vec<Arg> {
         vec![
             option::<PathBuf>("kube-apiserver", "API server to run").default_value("kube-apiserver"),
-            setting::<usize>("runs", "Runs per part and server", "3", "1"),
             setting::<f64>("seconds", "Measured time per phase", "10", "1"),
             setting::<usize>("pods", "Pods in `restart`", "50000", "1000"),
             option::<f64>("writes", "Pod writes per second").default_value("100"),
@@ -51,16 +49,11 @@ impl Benchmark for ApiServer {
         }
         Ok(ApiServer {
             program: value(args, "kube-apiserver"),
-            runs: value(args, "runs"),
             window: window(args)?,
             pods,
             writes_per_second: value(args, "writes"),
             lists_per_second: value(args, "lists"),
         })
-    }
-
-    fn runs(&self, _part: &str) -> usize {
-        self.runs
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {

@@ -58,8 +58,8 @@ impl Benchmark for Cluster {
         Ok(Cluster { settings: Settings::read(args)?, failovers: value(args, "failovers"), snapshot_bytes })
     }
 
-    fn runs(&self, part: &str) -> usize {
-        if matches!(part, "failover" | "snapshot") { self.settings.long_runs } else { self.settings.runs }
+    fn runs(&self, part: &str, requested: usize) -> usize {
+        if matches!(part, "failover" | "snapshot") { self.settings.long_runs } else { requested }
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {

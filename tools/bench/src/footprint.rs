@@ -32,7 +32,6 @@ const TRICKLE_WINDOW: Duration = Duration::from_secs(20);
 /// The benchmark's settings.
 #[derive(Debug)]
 pub struct Footprint {
-    runs: usize,
     connections: usize,
     /// Shortens every period in a smoke run.
     time_divisor: u32,
@@ -44,19 +43,12 @@ impl Benchmark for Footprint {
     const PARTS: &[&str] = &["idle", "idle-cluster", "connections", "trickle"];
 
     fn args() -> Vec<Arg> {
-        vec![
-            setting::<usize>("runs", "Runs per part and server", "3", "1"),
-            setting::<usize>("connections", "Clients in `connections`", "5000", "100"),
-        ]
+        vec![setting::<usize>("connections", "Clients in `connections`", "5000", "100")]
     }
 
     fn read(args: &ArgMatches) -> Result<Footprint, String> {
         let time_divisor = if args.get_flag("smoke") { 20 } else { 1 };
-        Ok(Footprint { runs: value(args, "runs"), connections: value(args, "connections"), time_divisor })
-    }
-
-    fn runs(&self, _part: &str) -> usize {
-        self.runs
+        Ok(Footprint { connections: value(args, "connections"), time_divisor })
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {

@@ -27,7 +27,6 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The benchmark's settings.
 #[derive(Debug)]
 pub struct LargeValues {
-    runs: usize,
     window: Duration,
     store_megabytes: u64,
     puts_per_second: f64,
@@ -41,7 +40,6 @@ impl Benchmark for LargeValues {
 
     fn args() -> Vec<Arg> {
         vec![
-            setting::<usize>("runs", "Runs per part and server", "3", "1"),
             setting::<f64>("seconds", "Measured time of `put`", "10", "0.5"),
             setting::<u64>("store-mb", "Data written before the learner joins", "1000", "15"),
             option::<f64>("rate", "Puts per second in `join-paced`").default_value("250"),
@@ -51,16 +49,11 @@ impl Benchmark for LargeValues {
 
     fn read(args: &ArgMatches) -> Result<LargeValues, String> {
         Ok(LargeValues {
-            runs: value(args, "runs"),
             window: window(args)?,
             store_megabytes: value(args, "store-mb"),
             puts_per_second: value(args, "rate"),
             disk_gigabytes: value(args, "disk-gb"),
         })
-    }
-
-    fn runs(&self, _part: &str) -> usize {
-        self.runs
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {

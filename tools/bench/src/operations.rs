@@ -34,7 +34,6 @@ const WARM_UP_DIVISOR: u32 = 4;
 /// The settings that `--single` and `--cluster` share.
 #[derive(Debug)]
 pub(crate) struct Settings {
-    pub(crate) runs: usize,
     pub(crate) long_runs: usize,
     pub(crate) window: Duration,
     pub(crate) long_window: Duration,
@@ -44,7 +43,6 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn args() -> Vec<Arg> {
         vec![
-            setting::<usize>("runs", "Runs per part and server", "5", "1"),
             option::<usize>("long-runs", "Runs of the parts with large stores [default: --runs, at most 3]"),
             setting::<f64>("seconds", "Measured time of the other parts", "3", "0.3"),
             setting::<usize>("logins", "Clients that log in at once", "1000", "20"),
@@ -54,7 +52,6 @@ impl Settings {
     pub(crate) fn read(args: &ArgMatches) -> Result<Settings, String> {
         let runs: usize = value(args, "runs");
         Ok(Settings {
-            runs,
             long_runs: args.get_one("long-runs").copied().unwrap_or(runs.min(3)),
             window: window(args)?,
             long_window: Duration::from_secs(if args.get_flag("smoke") { 1 } else { 10 }),

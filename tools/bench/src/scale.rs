@@ -25,7 +25,6 @@ pub struct Scale {
     keys: u64,
     list_megabytes: u64,
     window: Duration,
-    runs: usize,
     reclaim_seconds: u64,
 }
 
@@ -52,7 +51,6 @@ impl Benchmark for Scale {
             setting::<u64>("list-mb", "Size of the range that slow clients list", "200", "5"),
             setting::<f64>("seconds", "Measured time per workload", "3", "0.5"),
             setting::<u64>("reclaim-seconds", "Time that `reclaim` waits after the compaction request", "60", "2"),
-            setting::<usize>("runs", "Runs of the part `cpu`", "3", "1"),
         ]
     }
 
@@ -65,13 +63,8 @@ impl Benchmark for Scale {
             keys,
             list_megabytes: value(args, "list-mb"),
             window: window(args)?,
-            runs: value(args, "runs"),
             reclaim_seconds: value(args, "reclaim-seconds"),
         })
-    }
-
-    fn runs(&self, part: &str) -> usize {
-        if part == "cpu" { self.runs } else { 1 }
     }
 
     fn supports_etcd(part: &str) -> bool {

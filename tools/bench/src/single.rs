@@ -76,8 +76,8 @@ impl Benchmark for Single {
         Ok(Single { settings: Settings::read(args)?, keys: value::<u32>(args, "keys").max(2).into() })
     }
 
-    fn runs(&self, part: &str) -> usize {
-        if matches!(part, "memory" | "compaction") { self.settings.long_runs } else { self.settings.runs }
+    fn runs(&self, part: &str, requested: usize) -> usize {
+        if matches!(part, "memory" | "compaction") { self.settings.long_runs } else { requested }
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {

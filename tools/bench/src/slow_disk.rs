@@ -36,7 +36,6 @@ pub struct SlowDisk {
     /// How long the disk is slow. The phases before and after last half as long.
     slow: Duration,
     puts_per_second: f64,
-    runs: usize,
 }
 
 impl Benchmark for SlowDisk {
@@ -48,7 +47,6 @@ impl Benchmark for SlowDisk {
         vec![
             setting::<f64>("seconds", "Length of the slow phase; the other two last half as long", "12", "3"),
             option::<f64>("puts", "Puts per second over all members").default_value("300"),
-            option::<usize>("runs", "Runs per server; the chart shows the first").default_value("1"),
         ]
     }
 
@@ -57,11 +55,7 @@ impl Benchmark for SlowDisk {
         if slow <= ONSET {
             return Err(format!("--seconds must be more than {}", ONSET.as_secs()));
         }
-        Ok(SlowDisk { slow, puts_per_second: value(args, "puts"), runs: value(args, "runs") })
-    }
-
-    fn runs(&self, _part: &str) -> usize {
-        self.runs
+        Ok(SlowDisk { slow, puts_per_second: value(args, "puts") })
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {

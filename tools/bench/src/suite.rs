@@ -40,8 +40,8 @@ pub trait Benchmark: Sized {
     fn read(args: &ArgMatches) -> Result<Self, String>;
 
     /// Returns how often a part runs on each server.
-    fn runs(&self, _part: &str) -> usize {
-        1
+    fn runs(&self, _part: &str, requested: usize) -> usize {
+        requested
     }
 
     /// Returns whether a part also runs on etcd.
@@ -83,6 +83,7 @@ pub fn entry<B: Benchmark>() -> Entry {
         option::<PathBuf>("peer", "etcd binary to compare with"),
         option::<PathBuf>("previous", "Previous Cetera binary to compare with"),
         option::<String>("only", "").help(format!("Run only these parts [default: {}]", B::PARTS.join(","))),
+        setting::<usize>("runs", "Runs per part and server; charts show the first", "3", "1"),
         Arg::new("smoke").long("smoke").action(ArgAction::SetTrue).help("Use small stores and short runs by default"),
         cli::dir_option(),
         option::<PathBuf>("out", "Directory of raw data and charts to update; parts that do not run are kept"),
@@ -120,7 +121,7 @@ fn run<B: Benchmark>(args: &ArgMatches) -> Result<String, String> {
     let invocation = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as f64;
     let mut failed = Vec::new();
     for &part in &parts {
-        for run in 1..=benchmark.runs(part) {
+        for run in 1..=benchmark.runs(part, value(args, "runs")) {
             for (side, program, version) in &servers {
                 if *side == Side::Peer && !B::supports_etcd(part) {
                     continue;
