@@ -23,6 +23,7 @@
 //!   has an ID. So if the cluster lists a member's client URLs and that member has no ID, it has lost its data
 //!   directory.
 
+pub(crate) mod bootstrap;
 pub(crate) mod file;
 mod peers;
 

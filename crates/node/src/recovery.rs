@@ -22,10 +22,10 @@
 //!
 //! - Corruption in the synced part of the write-ahead log prevents startup, with an error that names the file and
 //!   offset. A torn tail after that part is truncated and reported.
-//! - A joiner never replays the log onto a state that lacks restored data (see `identity::first_offered`).
+//! - A joiner never replays the log onto a state that lacks restored data (see `bootstrap::first_offered`).
 
 mod alone;
-pub(crate) mod identity;
+mod identity;
 pub mod ownership;
 mod restored;
 
@@ -56,6 +56,7 @@ use crate::auto::Policy;
 use crate::event::Fatal;
 use crate::evidence;
 use crate::history::HistoryFile;
+use crate::history::bootstrap;
 use crate::limits;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{Unannotated, decode, each_logged, replay_entry};
@@ -270,7 +271,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         hard_state = raftpb::HardState { term: restored_term, vote: 0, ..hard_state };
     }
     let reader = wal.reader();
-    let bootstrapping = identity::bootstrap_end(&reader).min(hard_state.commit);
+    let bootstrapping = bootstrap::bootstrap_end(&reader).min(hard_state.commit);
     let mut assumed = EtcdFlags { max_learners: start.max_learners_before_upgrade, ..start.etcd_flags };
     if is_injected(Bug::ReplayUsesCurrentFlags) {
         assumed = start.etcd_flags;
@@ -308,7 +309,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let last = undecided.last().map_or((applied_state.applied_term(), applied), |entry| (entry.term, entry.index));
     let conf_state = applied_state.conf_state();
     let offers_all = checkpoint.is_none() || is_injected(Bug::RestoredLogOffered);
-    let first_offered = if offers_all { 1 } else { identity::first_offered(history, &reader) };
+    let first_offered = if offers_all { 1 } else { bootstrap::first_offered(history, &reader) };
     let group = Group::new(
         GroupConfig {
             id: metadata.node_id,

@@ -161,7 +161,7 @@ fn describe_alarm(alarm: i32) -> &'static str {
     if alarm == AlarmType::Nospace as i32 {
         "The NOSPACE alarm blocks writes. Delete keys and compact, or raise --quota-backend-bytes."
     } else {
-        "The CORRUPT alarm blocks requests. Run `etcdctl alarm list`, and follow the recovery guide."
+        "The CORRUPT alarm blocks writes. Run `etcdctl alarm list`, and follow the recovery guide."
     }
 }
 

@@ -26,8 +26,8 @@ use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal, Rejection};
 use crate::health::Trust;
 use crate::history::History;
+use crate::history::bootstrap::first_offered;
 use crate::job::{CatchUp, Job};
-use crate::recovery::identity::first_offered;
 use crate::snapshot::PreparedSnapshot;
 
 impl Node {

@@ -7,19 +7,8 @@ use cetera_state::State;
 use cetera_storage::wal::WalReader;
 
 use super::{StartError, storage};
+use crate::history::bootstrap::{BOOTSTRAP_TERM, bootstrap_end};
 use crate::history::{History, HistoryFile, REPLAYED_ORIGIN};
-
-/// The term of the entries that add the initial members. Elected leaders have higher terms.
-const BOOTSTRAP_TERM: u64 = 1;
-
-/// Returns the index of the last bootstrap entry in the write-ahead log, or 0 if the log has none.
-pub(super) fn bootstrap_end(log: &WalReader) -> u64 {
-    let terms = log.terms();
-    if !terms.iter().any(|(_, term)| *term == BOOTSTRAP_TERM) {
-        return 0;
-    }
-    terms.iter().find(|(_, term)| *term > BOOTSTRAP_TERM).map_or(log.range().1, |(first, _)| first - 1)
-}
 
 pub(super) struct Found<'a> {
     pub(super) member_id: u64,
@@ -82,13 +71,4 @@ impl Found<'_> {
         let has_followed = self.hard_state.term > BOOTSTRAP_TERM && self.hard_state.vote != self.member_id;
         has_followed || state.applied_term() > BOOTSTRAP_TERM || self.log.range().1 > bootstrap_end(self.log)
     }
-}
-
-/// Returns the first index that a member with a checkpoint may send to others.
-///
-/// The checkpoint may hold restored data that no entry describes, so a joiner must not replay the log onto an empty
-/// state: it needs a snapshot. In a legacy history of unknown origin, the same applies to an initial member that starts
-/// late.
-pub(crate) fn first_offered(history: History, log: &WalReader) -> u64 {
-    bootstrap_end(log) + if history.origin == 0 { 2 } else { 1 }
 }
