@@ -137,6 +137,10 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
             // A hint gets its own field, so that `error` stays identical to etcd's.
             match error.split_once("\nHint: ") {
                 Some((error, hint)) => log::fatal!("server failed", "error" = error, "hint" = hint),
+                None if error.ends_with(&std::io::Error::from_raw_os_error(libc::EAGAIN).to_string()) => {
+                    let hint = "a thread may have failed to start; check ulimit -u and the pids limit";
+                    log::fatal!("server failed", "error" = error, "hint" = hint);
+                }
                 None => log::fatal!("server failed", "error" = error),
             }
             1

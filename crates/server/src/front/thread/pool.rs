@@ -54,7 +54,10 @@ impl Pool {
     fn choose(self: &Arc<Self>) -> Option<(usize, Share)> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = self.grow(&mut state) {
-            log::warning!("failed to start another frontend thread", "error" = log::Shown(error));
+            log::warning!(
+                "failed to start another frontend thread; raise ulimit -u or the pids limit",
+                "error" = log::Shown(error)
+            );
         }
         let shares = state.threads.iter().map(|(_, share)| share).enumerate();
         shares.min_by_key(|(_, share)| Arc::strong_count(share)).map(|(number, share)| (number, Arc::clone(share)))
