@@ -159,6 +159,7 @@ pub(crate) struct Local {
     /// Replaces the cluster's log.
     pub(crate) wal: Option<WalReader>,
     pub(crate) fenced: bool,
+    pub(crate) repairs: u64,
     pub(crate) low_on_space: bool,
     /// The last argument of [`Source::retain`].
     pub(crate) retained: Option<u64>,
@@ -215,6 +216,7 @@ impl Source for Member {
             removed: false,
             is_alone: false,
             fenced: local.fenced,
+            repairs: local.repairs,
             history: Arc::new(HistoryStatus { history: *history, ..HistoryStatus::default() }),
             unverified: Arc::default(),
             disagreeing: Arc::default(),

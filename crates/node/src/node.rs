@@ -141,6 +141,8 @@ pub struct Node {
     events: Vec<EventRec>,
     /// Whether another member's state was installed in this step.
     state_replaced: bool,
+    /// See [`Published::repairs`].
+    repairs: u64,
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -237,6 +239,7 @@ impl Node {
             dirty: false,
             events: Vec::new(),
             state_replaced: false,
+            repairs: 0,
             config,
             group,
             state,

@@ -70,6 +70,8 @@ pub struct Published {
     /// Whether this member's state is corrupt or differs from the majority's. It rejects reads and proposals, and does
     /// not campaign, until it receives a snapshot.
     pub fenced: bool,
+    /// How often a fenced state has been replaced since the start. A reader that polls can miss `fenced`.
+    pub repairs: u64,
     /// This member's history, and the members that do not share it.
     pub history: Arc<HistoryStatus>,
     /// Running members whose state could not be confirmed equal to this member's for [`crate::limits::UNVERIFIED_MS`].

@@ -51,6 +51,8 @@ pub struct WatchService {
     is_subscribed: bool,
     /// Whether the hub's load was rejected. It is retried after the next tick, so that the thread does not spin.
     is_load_rejected: bool,
+    /// The member's repairs before the streams were opened.
+    repairs: u64,
     /// Whether this is the only member of the cluster.
     is_alone: bool,
     /// The statistics last reported to the metrics.
@@ -148,6 +150,7 @@ impl WatchService {
             output,
             is_subscribed: false,
             is_load_rejected: false,
+            repairs: published.repairs,
             is_alone: true,
             counted,
             charge: None,
@@ -173,6 +176,9 @@ impl WatchService {
 
     /// Starts a turn with the latest published state.
     pub(crate) fn begin<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        if std::mem::replace(&mut self.repairs, cx.published.repairs) < cx.published.repairs {
+            self.end_all(cx);
+        }
         let published = &cx.published;
         self.is_alone = published.is_alone;
         self.hub.set_backlogged(self.output.is_backlogged());

@@ -49,10 +49,21 @@ pub(super) struct Marks {
     observed_at: Option<u64>,
     /// The elapsed time of the last call to [`Marks::record`].
     recorded_at: Option<u64>,
+    /// The member's repairs before the samples.
+    repairs: u64,
 }
 
 impl Marks {
     pub(super) fn record(&mut self, published: &Published, clock: Clock) {
+        // Another thread may have recorded a later state.
+        if published.repairs < self.repairs {
+            return;
+        }
+        if std::mem::replace(&mut self.repairs, published.repairs) < published.repairs {
+            self.discard(u64::MAX);
+            // The next sample also covers the entries of the discarded ones, so it is coarse.
+            (self.observed_at, self.recorded_at) = (None, None);
+        }
         let (index, leads) = (published.applied_index, published.leader == published.member_id);
         let sampled = self.samples.back().map_or(self.head, |last| last.mark.index);
         let is_awake =

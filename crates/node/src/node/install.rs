@@ -132,6 +132,7 @@ impl Node {
         }
         drop(before);
         self.state_replaced = true;
+        self.repairs += u64::from(self.health.is_fenced());
         self.dirty = true;
         // Jobs in flight belong to the old state, so their results must be discarded.
         if self.checkpoints.state_replaced(index, log) {

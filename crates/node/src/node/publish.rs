@@ -32,7 +32,8 @@ impl Node {
             slow_disks: self.disks.slow(),
         };
         let published = published_state(&self.config, &self.group, &mut self.state, status)?;
-        self.published = Arc::new(Published { migration: self.migration.status.clone(), ..published });
+        self.published =
+            Arc::new(Published { migration: self.migration.status.clone(), repairs: self.repairs, ..published });
         effects.publish = Some(self.published.clone());
         // A fenced member's changes must not reach watchers.
         if self.health.is_fenced() {
@@ -76,6 +77,7 @@ pub(super) fn published_state(
         epoch: state.epochs().current(),
         committed_index: group.committed(),
         logged_index: group.durable_index().min(state.applied_index()),
+        repairs: 0,
         freshness: status.freshness,
         slow_disks: status.slow_disks,
         term: group.term(),

@@ -114,7 +114,7 @@ fn a_repaired_member_sends_a_joiner_the_restored_state() {
     assert_eq!(cluster.leader(), Some(2));
     let joiner = cluster.join();
     run_unfenced(&mut cluster);
-    assert_eq!([2, joiner].map(|at| cluster.files(at, "wrong-state").len()), [1, 0], "repairs");
+    assert_eq!([2, joiner].map(|at| cluster.published(at).repairs), [1, 0]);
     assert_eq!(keys(&cluster, joiner), ["a", "b"]);
 }
 

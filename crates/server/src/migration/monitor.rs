@@ -54,12 +54,13 @@ impl Monitor {
              every member runs Cetera and you no longer need the way back"
         );
         self.restore_differences();
-        let mut was_fenced = true;
+        let (mut was_fenced, mut repairs) = (true, 0);
         while !self.node.has_ended() {
             let published = self.node.published();
             if !published.migrating {
                 return log::info!("the migration from etcd is finalized; etcd members can no longer join");
             }
+            was_fenced |= std::mem::replace(&mut repairs, published.repairs) < published.repairs;
             // Earlier differences concerned a state that has been replaced, or that the operator has accepted.
             if std::mem::replace(&mut was_fenced, published.fenced) && !published.fenced {
                 self.suspicions = Suspicions::default();

@@ -173,6 +173,18 @@ fn a_stream_ends_when_the_member_is_fenced() {
 }
 
 #[test]
+fn a_stream_ends_after_a_repair_between_two_ticks() {
+    let mut harness = Harness::new();
+    let call = harness.watch("a");
+    let mut repaired = (*harness.node.published()).clone();
+    repaired.repairs = 1;
+    harness.node.0.borrow_mut().published = Arc::new(repaired);
+    harness.watch("a");
+    assert_eq!(harness.frontend.response(call).status, Some(Error::Unhealthy.into()));
+    assert_eq!(harness.frontend.services().watch.stats().streams, 1);
+}
+
+#[test]
 fn w19_a_full_stream_waits_and_misses_nothing() {
     let mut harness = Harness::new();
     let (slow, quick) = (harness.watch("a"), harness.watch("a"));

@@ -115,6 +115,20 @@ fn marks_of_a_state_that_was_fenced_are_not_archived() {
 }
 
 #[test]
+fn marks_are_not_archived_after_a_repair_between_two_samples() {
+    let world = World::running(Options::default());
+    world.write(1);
+    world.archiver(2).sample();
+    world.member(2).lock().repairs = 1;
+    world.cluster.elect(2);
+    world.archiver(2).sync();
+    let header = &world.chunks()[1].header;
+    let indexes: Vec<u64> = header.marks.iter().map(|mark| mark.index).collect();
+    assert_eq!(indexes, [world.cluster.index()]);
+    assert_eq!(header.coarse, indexes);
+}
+
+#[test]
 fn marks_are_thinned_evenly() {
     let world = World::running(Options::default());
     let (start, count) = (world.cluster.now_ms(), 2 * SAMPLES_MAX as u64);
