@@ -91,8 +91,8 @@ impl World {
     }
 }
 
-/// Returns whether a timeline ends after a term's first entry but before its first request. A leader whose log no longer
-/// reaches back to that entry cannot prove that it continues the timeline, and starts another.
+/// Returns whether a timeline ends after a term's first entry but before its first request. A leader whose log does not
+/// reach back to that entry cannot prove that it continues the timeline, and starts another.
 fn needs_log_for_proof(catalog: &Catalog) -> bool {
     let end = catalog.head.as_ref().and_then(|head| Some((head.epoch?, head.mark.index)));
     end.is_some_and(|(epoch, index)| epoch.mark.0 == 0 && index > epoch.first_index)
