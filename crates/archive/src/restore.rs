@@ -34,7 +34,7 @@ use self::{
 };
 use crate::Error;
 use crate::catalog::Base;
-use crate::records::{Hex, Mark};
+use crate::records::{Epoch, Hex, Mark};
 
 /// Clients may have seen this many revisions that were never archived.
 pub const BUMP_MARGIN: u64 = 1_000_000_000;
@@ -85,6 +85,11 @@ fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
         (Ok(()), _) => found,
         (Err(Halt { error, good: None }), _) => return Err(error),
         (Err(Halt { error, good: Some(good) }), _) => {
+            if replay.suspects_base
+                && let Some(restored) = run_without(reader, plan, base, limit, &error)
+            {
+                return Ok(restored);
+            }
             let is_sound = found.as_ref().is_some_and(|(state, _)| state.applied_index <= good.index);
             // The last sound state may have the same revision as the one that was found.
             if !is_sound && target == Target::Revision(good.revision) && good.index < limit {
@@ -110,6 +115,17 @@ fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
     let bump = archive.highest_revision().saturating_sub(state.view.revision()).max(0).unsigned_abs() + BUMP_MARGIN;
     let (timeline, cluster_id) = (catalog.number, catalog.timeline.cluster_id);
     Ok(Restored { state, timeline, cluster_id, time_ms, base: base.manifest.mark, bump, counts })
+}
+
+/// Tries the base before `suspect`, which a leader may have taken from a corrupt state before it was fenced.
+fn run_without(reader: &Reader, plan: &Plan, suspect: &Base, limit: u64, error: &Error) -> Option<Restored> {
+    let older = *plan.bases.iter().rfind(|base| base.name.index < suspect.name.index)?;
+    reader.observer.warn(format!("{error}; trying the older base at revision {}", older.manifest.mark.revision));
+    let restored = run(reader, &Plan { bases: vec![older], ..*plan }, limit).ok()?;
+    // A base of another log is not corrupt: two clusters used the archive, and either may be meant.
+    let (own, theirs) = (Epoch::at(&restored.state.epochs, suspect.name.index)?, suspect.manifest.epoch?);
+    let is_same_term = (own.term, own.first_index) == (theirs.term, theirs.first_index);
+    (is_same_term && (own.mark == theirs.mark || theirs.mark.0 == 0)).then_some(restored)
 }
 
 /// Imports the newest usable base of those that lead to the target.

@@ -138,7 +138,8 @@ impl Archiver {
 
     /// Uploads a base and reads it back. The log is streamed from an earlier index, so it covers what follows the base.
     fn take_base(&self, upkeep: &mut Upkeep, tenure: &Tenure, reason: &str) -> Result<(), Error> {
-        self.may_export().map_err(Error::other)?;
+        let repairs = self.source.published().repairs;
+        self.may_export(repairs).map_err(Error::other)?;
         let state = self.source.export_logged().ok_or_else(|| Error::other("the member is fenced or stopping"))?;
         let cetera_node::Published { feature_level, etcd_flags, .. } = *self.source.published();
         let mut shared = self.shared();
@@ -148,7 +149,7 @@ impl Archiver {
         upkeep.reviewed = None;
         let (store, cipher) = (&*self.store, self.cipher.as_deref());
         let name = BaseName { index: state.applied_index, id: label.id };
-        let written = base::write(store, cipher, tenure.id(), &state, label, &mut || self.may_export());
+        let written = base::write(store, cipher, tenure.id(), &state, label, &mut || self.may_export(repairs));
         drop(state);
         let base = written.inspect_err(|_| drop(base::discard(store, tenure.number, name)))?;
         let (revision, bytes) =
@@ -170,8 +171,10 @@ impl Archiver {
         Ok(())
     }
 
-    fn may_export(&self) -> io::Result<()> {
-        let obstacle = if self.is_stopped() || self.source.published().fenced {
+    /// Checks whether an export may continue. `repairs` is the member's count from before the export.
+    fn may_export(&self, repairs: u64) -> io::Result<()> {
+        let published = self.source.published();
+        let obstacle = if self.is_stopped() || published.fenced || published.repairs > repairs {
             "the member is fenced or stopping"
         } else if self.source.is_low_on_space() {
             "the member's disk is nearly full; free some space"

@@ -55,8 +55,10 @@ pub(super) struct Replay<'a> {
     pub(super) state: State,
     /// The errors of the chunks that turned out not to be needed.
     pub(super) bypassed: Vec<Error>,
-    /// The hash mismatches after which a later hash matched, so that the archived hash was at fault.
+    /// The mismatches after which a later hash matched, so that the archived hash or revision was at fault.
     pub(super) refuted: Vec<Error>,
+    /// Whether the replay failed although its log was intact, so that the base may be at fault.
+    pub(super) suspects_base: bool,
     reader: &'a Reader<'a>,
     catalog: &'a Catalog,
     counts: &'a mut Counts,
@@ -72,9 +74,11 @@ pub(super) struct Replay<'a> {
     highest: Mark,
     /// The last point at which the state matched a hash.
     matched: Mark,
-    /// The first hash mismatch since `matched`. A leader can archive the hash of a corrupt state before it is fenced.
-    /// Its log is still sound, so the replay continues, but fails unless a later hash matches.
+    /// The first mismatch since `matched`. A leader can archive a corrupt state's hash and revisions before it is
+    /// fenced. Its log is still sound, so the replay continues, but fails unless a later hash matches.
     disputed: Option<Error>,
+    /// Whether a chunk had no epoch, and so may come from a copy of the cluster.
+    may_be_forked: bool,
     /// The marks around the point at which the visitor stopped.
     stop: Option<Seen>,
     overlaps: Overlaps,
@@ -101,6 +105,7 @@ impl<'a> Replay<'a> {
             state,
             bypassed: Vec::new(),
             refuted: Vec::new(),
+            suspects_base: false,
             reader,
             catalog,
             counts,
@@ -113,6 +118,7 @@ impl<'a> Replay<'a> {
             highest: start,
             matched: start,
             disputed: None,
+            may_be_forked: false,
             stop: None,
             assumed: EtcdFlags { max_learners: Some(max_learners), lease_ttl_min }.annotation(),
         };
@@ -152,6 +158,7 @@ impl<'a> Replay<'a> {
             flow = Err(Halt { error, good: Some(self.position()) });
         }
         self.bypassed = failed.into_iter().map(|(_, error)| error).collect();
+        self.suspects_base = flow.is_ok() && self.disputed.is_some() && !self.may_be_forked;
         match (flow, self.disputed.take()) {
             (Ok(_) | Err(Halt { good: Some(_), .. }), Some(error)) => Err(Halt { error, good: Some(self.matched) }),
             (flow, _) => flow.map(drop),
@@ -193,6 +200,7 @@ impl<'a> Replay<'a> {
         }
         self.add_marks(chunk.header.marks.iter().copied());
         self.coarse.extend(&chunk.header.coarse);
+        self.may_be_forked |= chunk.header.epoch.is_none();
         loop {
             let applied = self.state.applied_index();
             if applied == name.last {
@@ -240,10 +248,10 @@ impl<'a> Replay<'a> {
             let (mark, revision) = (first.remove(), self.state.revision());
             if mark.revision != revision {
                 let cause = format!("entry {} leads to revision {revision} instead of {}", mark.index, mark.revision);
-                return Err(self.mismatch(path, &cause));
+                self.disputed.get_or_insert(Error::corrupt(path, cause));
             }
-            self.passed = mark;
-            self.highest = std::cmp::max_by_key(self.highest, mark, |mark| mark.time_ms);
+            self.passed = Mark { revision, ..mark };
+            self.highest = std::cmp::max_by_key(self.highest, self.passed, |mark| mark.time_ms);
             self.coarse = self.coarse.split_off(&mark.index);
         }
         self.overlaps.applied(&entry, self.position());

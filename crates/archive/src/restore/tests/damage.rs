@@ -72,7 +72,7 @@ fn wrong_hashes_marks_and_entries_are_detected() {
     fixture.chunk(9, 11, |header, _| header.hash = None);
     fixture.assert_fails(Latest, &[&chunks[1], "state hash", "--to-revision 4)"]);
     fixture.assert_problems(&[&["state hash", "--to-revision 4)"]]);
-    fixture.chunk(6, 8, |header, _| header.marks[1].revision += 1);
+    fixture.chunk(6, 8, |header, _| (header.marks[1].revision, header.hash) = (7, None));
     fixture.assert_fails(Latest, &["revision 6 instead of 7", "--to-revision 4)"]);
     fixture.chunk(6, 8, |_, entries| entries.swap(1, 2));
     fixture.assert_fails(Latest, &["entry 7 is malformed", "--to-revision 5)"]);
@@ -93,6 +93,48 @@ fn a_corrupt_leaders_hash_does_not_block_the_points_that_a_later_hash_confirms()
         fixture.assert_fails(target, &[&chunks[1], "state hash", "--to-revision 4)"]);
     }
     fixture.assert_problems(&[&[&chunks[1], "a later hash confirms"]]);
+}
+
+#[test]
+fn a_corrupt_leaders_revisions_do_not_block_later_points() {
+    for error in [-1, 1, 100] {
+        let (fixture, chunks) = Fixture::with_three_chunks();
+        fixture.chunk(6, 8, |header, _| {
+            header.marks.iter_mut().for_each(|mark| mark.revision += error);
+            header.hash.as_mut().unwrap().sum.0 ^= 1;
+        });
+        assert_eq!(fixture.restore(Latest).revision, 10);
+        fixture.assert_warned(&chunks[1]);
+        fixture.assert_fails(Revision(6), &["revision 5 instead of", "--to-revision 4)"]);
+    }
+}
+
+#[test]
+fn a_corrupt_leaders_base_is_bypassed_unless_it_is_from_another_log() {
+    for is_same_log in [true, false] {
+        let (mut fixture, _) = Fixture::with_three_chunks();
+        let corrupt = crate::testing::Cluster::new();
+        // The first request identifies the epoch.
+        corrupt.put(if is_same_log { "key2" } else { "other" }, "2");
+        (0..8).for_each(|_| _ = corrupt.put("wrong", ""));
+        corrupt.advance(9_000);
+        let sound = std::mem::replace(&mut fixture.cluster, corrupt);
+        fixture.base();
+        fixture.cluster = sound;
+        fixture.cluster.elect(2);
+        fixture.mark();
+        fixture.puts(3);
+        let epoch = fixture.cluster.export().epochs.current().map(Epoch::from);
+        fixture.chunk(12, 15, |header, _| header.epoch = epoch);
+        if !is_same_log {
+            assert!(fixture.restore_from(None, Latest).unwrap_err().to_string().contains("state hash"));
+            continue;
+        }
+        for (target, revision) in [(Latest, 13), (Revision(12), 12), (Revision(10), 10)] {
+            assert_eq!(fixture.restore(target).revision, revision);
+            fixture.assert_warned("older base at revision 1");
+        }
+    }
 }
 
 #[test]
