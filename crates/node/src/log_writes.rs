@@ -18,6 +18,9 @@ const FIELDS_BYTES_MAX: usize = 5 * 11;
 #[derive(Debug)]
 pub(crate) struct LogWrites {
     hard_state: raftpb::HardState,
+    /// The number of the last write, and the commit index in it.
+    last_number: u64,
+    last_commit: u64,
     /// The writes in order. `bytes` is their total size.
     in_flight: VecDeque<InFlight>,
     bytes: usize,
@@ -43,6 +46,8 @@ const OVERHEAD_BYTES: usize = 128;
 impl LogWrites {
     pub(crate) fn new(hard_state: raftpb::HardState) -> Self {
         Self {
+            last_number: 0,
+            last_commit: hard_state.commit,
             hard_state,
             in_flight: VecDeque::new(),
             bytes: 0,
@@ -57,9 +62,18 @@ impl LogWrites {
         if let Some(hard_state) = ready.hard_state.take() {
             self.hard_state = hard_state;
         }
-        if ready.number == 0 {
-            return None;
-        }
+        (ready.number != 0).then(|| self.enqueue(ready, now_ms))
+    }
+
+    /// Returns a write of the commit index, unless the last write has it. Raft does not wait for this write, so it
+    /// repeats the last number.
+    pub(crate) fn write_commit(&mut self, now_ms: u64) -> Option<WalWrite> {
+        let ready = Ready { number: self.last_number, must_sync: true, ..Ready::default() };
+        (self.last_commit < self.hard_state.commit).then(|| self.enqueue(&ready, now_ms))
+    }
+
+    fn enqueue(&mut self, ready: &Ready, now_ms: u64) -> WalWrite {
+        (self.last_number, self.last_commit) = (ready.number, self.hard_state.commit);
         if self.in_flight.is_empty() {
             self.since_ms = now_ms;
         }
@@ -72,7 +86,7 @@ impl LogWrites {
             state: Some(self.hard_state.encode_to_vec().into()),
             restart: ready.snapshot.as_ref().map(|metadata| metadata.index),
         };
-        Some(WalWrite { number: ready.number, batch, must_sync: ready.must_sync })
+        WalWrite { number: ready.number, batch, must_sync: ready.must_sync }
     }
 
     /// Records that write `number` and all earlier ones are durable.

@@ -493,7 +493,6 @@ impl Node {
             // A member that is stopped or whose log failed must not vote or acknowledge, so it sends nothing.
             effects.messages.clear();
             effects.snapshots.clear();
-            effects.wal.clear();
         }
         Ok(wants)
     }
@@ -503,7 +502,7 @@ impl Node {
         if let Some(metadata) = &ready.snapshot {
             self.install_snapshot(metadata, effects)?;
         }
-        effects.wal.extend(self.writes.write(&mut ready, self.now_ms));
+        effects.wal.extend(self.writes.write(&mut ready, self.now_ms).filter(|_| self.mode == Mode::Running));
         for message in ready.messages {
             if message.r#type() == MessageType::MsgSnap {
                 self.send_snapshot(message, effects);

@@ -80,6 +80,14 @@ impl Node {
         proposed
     }
 
+    /// Makes the commit index durable without waiting for the next entry. Otherwise the last entries would look
+    /// uncommitted after a restart, and a majority that was rolled back to old copies could replace them.
+    pub(super) fn record_commit(&mut self, effects: &mut Effects) {
+        if self.mode == Mode::Running && !self.group.is_alone() {
+            effects.wal.extend(self.writes.write_commit(self.now_ms));
+        }
+    }
+
     /// Saves a newly decided ID and updates the published status. Must run before the effects of a step are carried out.
     pub(super) fn settle_history(&mut self) -> Result<(), Fatal> {
         self.peers.save().map_err(fatal)?;

@@ -100,6 +100,7 @@ impl Node {
                 effects.replies.push((ticket, Reply::Join(self.admit_applicant(&applicant).into())));
             }
             Event::Stop => {
+                self.record_commit(effects);
                 self.mode = Mode::Stopped;
                 self.proposals.reject_proposed(Rejection::Stopped, &mut effects.replies);
                 self.proposals.reject_held(Rejection::Stopped, &mut effects.replies);
@@ -233,6 +234,10 @@ impl Node {
                 self.fence_if_disputed(effects);
                 self.group.tick();
                 self.greet_initial_members(effects);
+            }
+            // If the leader has failed, this sync should end before the election needs the disk.
+            if self.writes.idle_ms(now_ms) > self.config.election_ms / 2 {
+                self.record_commit(effects);
             }
             self.watch_disks(applied_before, effects);
             self.check_freshness(has_applied, effects);

@@ -317,6 +317,31 @@ fn a_majority_on_old_copies_does_not_overwrite_the_newer_member() {
 }
 
 #[test]
+fn a_majority_on_live_copies_does_not_replace_the_last_write() {
+    for stops_cleanly in [false, true] {
+        let mut cluster = Cluster::new(3);
+        serve(&mut cluster, &[0, 1, 2], "a");
+        let copies: Vec<MemoryVfs> = cluster.hosts.iter().take(2).map(|host| host.vfs.crash(0)).collect();
+        cluster.put(2, "old", "written");
+        cluster.tick(1);
+        (0..2).for_each(|at| cluster.crash(at));
+        match stops_cleanly {
+            true => cluster.step(2, vec![Event::Stop]),
+            false => cluster.tick(seconds(1)),
+        }
+        cluster.crash(2);
+        for (at, copy) in copies.into_iter().enumerate() {
+            cluster.hosts[at].vfs = copy;
+            cluster.start(at);
+        }
+        serve(&mut cluster, &[0, 1], "new");
+        cluster.start(2);
+        run_unfenced(&mut cluster);
+        assert_eq!((keys(&cluster, 2), isolated(&cluster)), (vec!["a", "old"], vec![2]));
+    }
+}
+
+#[test]
 fn an_initial_member_downgraded_before_it_had_an_id_joins_the_legacy_history() {
     let mut cluster = restored(&["a"; 3]);
     let path = Path::new("/data/member/history");

@@ -125,9 +125,8 @@ impl Runbook {
         self.put_key(victims[0])?;
         self.interlude()?;
         self.await_agreement()?;
-        // The commit index becomes durable with the next entry. Without it, a fork looks like an uncommitted entry.
-        self.put_key(victims[0])?;
-        self.await_agreement()?;
+        // Until the members have synced the commit index, a fork looks like an uncommitted entry.
+        self.script.wait_us(COMPARISON_US);
         let is_majority = victims.len() * 2 > size;
         let checks = &mut self.script.world.core.checks;
         let history = if is_majority {
