@@ -160,6 +160,7 @@ pub(crate) struct Local {
     pub(crate) wal: Option<WalReader>,
     pub(crate) fenced: bool,
     pub(crate) repairs: u64,
+    pub(crate) awaits_comparison: bool,
     pub(crate) low_on_space: bool,
     /// The last argument of [`Source::retain`].
     pub(crate) retained: Option<u64>,
@@ -217,6 +218,7 @@ impl Source for Member {
             is_alone: false,
             fenced: local.fenced,
             repairs: local.repairs,
+            awaits_comparison: local.awaits_comparison,
             history: Arc::new(HistoryStatus { history: *history, ..HistoryStatus::default() }),
             unverified: Arc::default(),
             disagreeing: Arc::default(),

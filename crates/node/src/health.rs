@@ -193,6 +193,11 @@ impl Health {
         self.verified.update(comparable.map(|member| (member, self.reports.confirmation(member))), now_ms)
     }
 
+    /// Returns whether a running member has confirmed this member's state, and no difference is unresolved.
+    pub(crate) fn was_confirmed(&self) -> bool {
+        self.verified.has_any() && self.undecided_since_ms.is_none()
+    }
+
     /// Returns the running members whose state has not been confirmed equal for [`limits::UNVERIFIED_MS`].
     pub(crate) fn unverified(&self) -> Arc<Vec<u64>> {
         self.verified.overdue()

@@ -72,6 +72,8 @@ pub struct Published {
     pub fenced: bool,
     /// How often a fenced state has been replaced since the start. A reader that polls can miss `fenced`.
     pub repairs: u64,
+    /// Whether a backup should wait, because no other member has confirmed this state yet but one should soon.
+    pub awaits_comparison: bool,
     /// This member's history, and the members that do not share it.
     pub history: Arc<HistoryStatus>,
     /// Running members whose state could not be confirmed equal to this member's for [`crate::limits::UNVERIFIED_MS`].

@@ -67,8 +67,9 @@ impl Point {
 
     /// Returns whether `state` is behind this point or has forked before it.
     pub(super) fn contradicts(&self, state: &StateExport) -> bool {
+        // A corrupt state can have a wrong revision on the same log, so an epoch takes precedence.
         self.mark.index > state.applied_index
-            || self.mark.revision > state.view.revision()
+            || (self.mark.revision > state.view.revision() && !self.epoch.is_some_and(Epoch::is_identified))
             || self.has_forked_from(state)
     }
 }

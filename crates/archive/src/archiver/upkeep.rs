@@ -111,6 +111,9 @@ impl Archiver {
             self.shared().dismiss(Task::Base);
             return None;
         };
+        if self.source.published().awaits_comparison {
+            return None;
+        }
         let shared = self.shared();
         // The head must first tell members without a key that the archive is now encrypted.
         let is_announced = shared.head.as_ref().is_none_or(|head| head.encrypted == tenure.head.encrypted);

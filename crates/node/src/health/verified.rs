@@ -40,6 +40,10 @@ impl Verified {
         changed
     }
 
+    pub(super) fn has_any(&self) -> bool {
+        self.members.values().any(|(index, _)| *index > 0)
+    }
+
     pub(super) fn overdue(&self) -> Arc<Vec<u64>> {
         self.overdue.clone()
     }

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_proto::ceterapb::HistoryStamp;
+use cetera_proto::ceterapb::{Epoch, HistoryStamp};
 use cetera_proto::etcdserverpb::InternalRaftRequest;
 use cetera_raft::{Entry, EntryKind};
 use cetera_state::{Epochs, State};
@@ -145,8 +145,13 @@ impl Peers {
         }
         let conflict = self.history.conflict_with(History::of(stamp));
         let Some(stamp) = stamp.filter(|_| conflict.is_none()) else { return conflict };
-        let contradicts = |epoch| {
-            state.epochs().contradict(state.applied_index(), &epoch, stamp.applied_index)
+        let contradicts = |epoch: Epoch| {
+            // A state from etcd or an older release has no epochs until the next term.
+            let overlaps_term = state.epochs().current().is_none()
+                && (1..epoch.term).contains(&state.applied_term())
+                && epoch.first_index <= state.applied_index();
+            overlaps_term
+                || state.epochs().contradict(state.applied_index(), &epoch, stamp.applied_index)
                 || self.logged.dispute_term(&epoch)
         };
         if stamp.receiver_started && !self.history.is_decided() {

@@ -32,8 +32,12 @@ impl Node {
             slow_disks: self.disks.slow(),
         };
         let published = published_state(&self.config, &self.group, &mut self.state, status)?;
-        self.published =
-            Arc::new(Published { migration: self.migration.status.clone(), repairs: self.repairs, ..published });
+        self.published = Arc::new(Published {
+            migration: self.migration.status.clone(),
+            repairs: self.repairs,
+            awaits_comparison: self.awaits_comparison(),
+            ..published
+        });
         effects.publish = Some(self.published.clone());
         // A fenced member's changes must not reach watchers.
         if self.health.is_fenced() {
@@ -78,6 +82,7 @@ pub(super) fn published_state(
         committed_index: group.committed(),
         logged_index: group.durable_index().min(state.applied_index()),
         repairs: 0,
+        awaits_comparison: false,
         freshness: status.freshness,
         slow_disks: status.slow_disks,
         term: group.term(),

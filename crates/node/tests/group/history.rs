@@ -5,6 +5,7 @@ use std::path::Path;
 use cetera_node::Unarchived;
 use cetera_node::event::Event;
 use cetera_node::history::Conflict;
+use cetera_proto::ceterapb::{Epoch, HistoryStamp, PeerMessage};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeAddNode};
@@ -92,6 +93,38 @@ fn joiners_receive_the_restored_state() {
             assert_eq!(cluster.published(joiner).history.history.is_legacy(), upgraded);
         }
         cluster.assert_equal();
+    }
+}
+
+#[test]
+fn a_backup_waits_a_limited_time_for_a_confirmation_of_the_state() {
+    for differs in [false, true] {
+        let mut cluster = restored(&["a"; 3]);
+        (1..3).for_each(|at| cluster.crash(at));
+        if differs {
+            remove_restored_data(&cluster, 1);
+        }
+        cluster.start(1);
+        cluster.step(0, vec![Event::Archived(Unarchived { after: 0, max_bytes: u64::MAX })]);
+        cluster.elect(None);
+        cluster.tick(seconds(6));
+        assert_eq!(cluster.published(0).awaits_comparison, differs);
+        cluster.tick(seconds(7));
+        assert!(!cluster.published(0).awaits_comparison);
+    }
+}
+
+#[test]
+fn a_member_without_epochs_detects_a_later_term_at_an_applied_index() {
+    let mut cluster = restored(&["a"; 3]);
+    let published = cluster.published(0);
+    assert_eq!(published.epoch, None);
+    let applied = published.applied_index;
+    for (first_index, expected) in [(applied + 1, vec![]), (applied, vec![(2, Conflict::Forked)])] {
+        let epoch = Some(Epoch { term: 2, first_index, mark: 7 });
+        let history = Some(HistoryStamp { id: 7, epoch, applied_index: first_index, ..HistoryStamp::default() });
+        cluster.step(0, vec![Event::Peer(vec![PeerMessage { from: 2, to: 1, history, ..PeerMessage::default() }])]);
+        assert_eq!(conflicts(&cluster, 0), expected);
     }
 }
 

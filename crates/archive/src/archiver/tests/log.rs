@@ -129,6 +129,29 @@ fn marks_are_not_archived_after_a_repair_between_two_samples() {
 }
 
 #[test]
+fn a_corrupt_leaders_revision_does_not_end_the_timeline() {
+    let world = World::running(Options::default());
+    let mut head = world.catalog().head.unwrap();
+    head.mark.revision += 100;
+    world.store.put(&crate::layout::head(1), crate::records::encode(&head)).unwrap();
+    world.cluster.elect(2);
+    world.settle();
+    assert_eq!(world.catalog().number, 1);
+    world.assert_caught_up(0);
+}
+
+#[test]
+fn a_base_waits_until_the_state_is_compared() {
+    let world = World::new();
+    world.member(1).lock().awaits_comparison = true;
+    world.settle();
+    assert!(world.catalog().bases.is_empty());
+    world.member(1).lock().awaits_comparison = false;
+    world.settle();
+    world.assert_caught_up(0);
+}
+
+#[test]
 fn marks_are_thinned_evenly() {
     let world = World::running(Options::default());
     let (start, count) = (world.cluster.now_ms(), 2 * SAMPLES_MAX as u64);
