@@ -218,6 +218,7 @@ impl Source for Member {
             is_alone: false,
             fenced: local.fenced,
             repairs: local.repairs,
+            divergences: 0,
             awaits_comparison: local.awaits_comparison,
             history: Arc::new(HistoryStatus { history: *history, ..HistoryStatus::default() }),
             unverified: Arc::default(),

@@ -141,8 +141,9 @@ pub struct Node {
     events: Vec<EventRec>,
     /// Whether another member's state was installed in this step.
     state_replaced: bool,
-    /// See [`Published::repairs`].
+    /// See [`Published::repairs`] and [`Published::divergences`].
     repairs: u64,
+    divergences: u64,
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -240,6 +241,7 @@ impl Node {
             events: Vec::new(),
             state_replaced: false,
             repairs: 0,
+            divergences: 0,
             config,
             group,
             state,

@@ -72,6 +72,8 @@ pub struct Published {
     pub fenced: bool,
     /// How often a fenced state has been replaced since the start. A reader that polls can miss `fenced`.
     pub repairs: u64,
+    /// How often the state was found to differ from other members' since the start. Clients may have seen it.
+    pub divergences: u64,
     /// Whether a backup should wait, because no other member has confirmed this state yet but one should soon.
     pub awaits_comparison: bool,
     /// This member's history, and the members that do not share it.

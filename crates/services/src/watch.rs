@@ -51,8 +51,9 @@ pub struct WatchService {
     is_subscribed: bool,
     /// Whether the hub's load was rejected. It is retried after the next tick, so that the thread does not spin.
     is_load_rejected: bool,
-    /// The member's repairs before the streams were opened.
+    /// The member's repairs and divergences before the streams were opened.
     repairs: u64,
+    divergences: u64,
     /// Whether this is the only member of the cluster.
     is_alone: bool,
     /// The statistics last reported to the metrics.
@@ -151,6 +152,7 @@ impl WatchService {
             is_subscribed: false,
             is_load_rejected: false,
             repairs: published.repairs,
+            divergences: published.divergences,
             is_alone: true,
             counted,
             charge: None,
@@ -176,7 +178,9 @@ impl WatchService {
 
     /// Starts a turn with the latest published state.
     pub(crate) fn begin<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        if std::mem::replace(&mut self.repairs, cx.published.repairs) < cx.published.repairs {
+        if std::mem::replace(&mut self.repairs, cx.published.repairs) < cx.published.repairs
+            || self.divergences < cx.published.divergences
+        {
             self.end_all(cx);
         }
         let published = &cx.published;
@@ -238,11 +242,17 @@ impl WatchService {
     }
 
     /// Ends all streams because the local state cannot be trusted. Clients resume from their last revision on another
-    /// member.
+    /// member. If the state diverged, that revision may be wrong, so their watchers are canceled first.
     fn end_all<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        let diverged = std::mem::replace(&mut self.divergences, cx.published.divergences) < cx.published.divergences;
         for call in self.calls.keys().copied().collect::<Vec<_>>() {
-            self.close(call);
-            cx.end(call, Error::Unhealthy);
+            if let Some(stream) = self.stream_of(call).filter(|_| diverged && call.0 < FIRST_INTERNAL_CALL) {
+                self.hub.revoke(stream, |_, _| Some(rejection(Error::Corrupt)), &mut self.output);
+                self.finish(cx, call, Error::Unhealthy.into());
+            } else {
+                self.close(call);
+                cx.end(call, Error::Unhealthy);
+            }
         }
     }
 

@@ -70,6 +70,9 @@ impl Node {
 
     /// Fences this member, so that it serves nothing more from its state.
     pub(super) fn fence(&mut self, trust: Trust, effects: &mut Effects) {
+        // A corrupt record fails its checksum, so no client has seen it.
+        let is_corrupt = self.health.has_hit_corruption() || self.state.store().log().is_corrupt();
+        self.divergences += u64::from(trust == Trust::Faulty && !is_corrupt);
         self.health.fence(trust);
         self.quarantine.request(&self.state);
         self.dirty = true;

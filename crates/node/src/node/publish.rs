@@ -35,6 +35,7 @@ impl Node {
         self.published = Arc::new(Published {
             migration: self.migration.status.clone(),
             repairs: self.repairs,
+            divergences: self.divergences,
             awaits_comparison: self.awaits_comparison(),
             ..published
         });
@@ -82,6 +83,7 @@ pub(super) fn published_state(
         committed_index: group.committed(),
         logged_index: group.durable_index().min(state.applied_index()),
         repairs: 0,
+        divergences: 0,
         awaits_comparison: false,
         freshness: status.freshness,
         slow_disks: status.slow_disks,

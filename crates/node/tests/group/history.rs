@@ -148,6 +148,7 @@ fn a_repaired_member_sends_a_joiner_the_restored_state() {
     let joiner = cluster.join();
     run_unfenced(&mut cluster);
     assert_eq!([2, joiner].map(|at| cluster.published(at).repairs), [1, 0]);
+    assert_eq!([2, joiner].map(|at| cluster.published(at).divergences), [1, 0]);
     assert_eq!(keys(&cluster, joiner), ["a", "b"]);
 }
 

@@ -185,6 +185,20 @@ fn a_stream_ends_after_a_repair_between_two_ticks() {
 }
 
 #[test]
+fn watchers_of_a_diverged_state_are_canceled_instead_of_resumed() {
+    let mut harness = Harness::new();
+    let call = harness.watch("a");
+    harness.received(call);
+    let mut diverged = (*harness.node.published()).clone();
+    diverged.divergences = 1;
+    harness.node.0.borrow_mut().published = Arc::new(diverged);
+    harness.watch("a");
+    let response = WatchResponse::decode(harness.frontend.take_messages(call).remove(0)).expect("a response");
+    assert!(response.canceled && response.cancel_reason.ends_with("corrupt cluster"), "{response:?}");
+    assert_eq!(harness.frontend.response(call).status, Some(Error::Unhealthy.into()));
+}
+
+#[test]
 fn w19_a_full_stream_waits_and_misses_nothing() {
     let mut harness = Harness::new();
     let (slow, quick) = (harness.watch("a"), harness.watch("a"));
