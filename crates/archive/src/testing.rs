@@ -160,7 +160,7 @@ pub(crate) struct Local {
     pub(crate) wal: Option<WalReader>,
     pub(crate) fenced: bool,
     pub(crate) repairs: u64,
-    pub(crate) awaits_comparison: bool,
+    pub(crate) confirmed_index: Option<u64>,
     pub(crate) low_on_space: bool,
     /// The last argument of [`Source::retain`].
     pub(crate) retained: Option<u64>,
@@ -219,7 +219,7 @@ impl Source for Member {
             fenced: local.fenced,
             repairs: local.repairs,
             divergences: 0,
-            awaits_comparison: local.awaits_comparison,
+            confirmed_index: local.confirmed_index,
             history: Arc::new(HistoryStatus { history: *history, ..HistoryStatus::default() }),
             unverified: Arc::default(),
             disagreeing: Arc::default(),

@@ -193,9 +193,9 @@ impl Health {
         self.verified.update(comparable.map(|member| (member, self.reports.confirmation(member))), now_ms)
     }
 
-    /// Returns whether a running member has confirmed this member's state, and no difference is unresolved.
-    pub(crate) fn was_confirmed(&self) -> bool {
-        self.verified.has_any() && self.undecided_since_ms.is_none()
+    /// Returns the last index at which a running member had the same state, or 0 while a difference is unresolved.
+    pub(crate) fn confirmed_index(&self) -> u64 {
+        if self.undecided_since_ms.is_none() { self.verified.highest_index() } else { 0 }
     }
 
     /// Returns the running members whose state has not been confirmed equal for [`limits::UNVERIFIED_MS`].

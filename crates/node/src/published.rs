@@ -74,8 +74,8 @@ pub struct Published {
     pub repairs: u64,
     /// How often the state was found to differ from other members' since the start. Clients may have seen it.
     pub divergences: u64,
-    /// Whether a backup should wait, because no other member has confirmed this state yet but one should soon.
-    pub awaits_comparison: bool,
+    /// The last index at which another member had the same state. `None` if a backup should not wait for that.
+    pub confirmed_index: Option<u64>,
     /// This member's history, and the members that do not share it.
     pub history: Arc<HistoryStatus>,
     /// Running members whose state could not be confirmed equal to this member's for [`crate::limits::UNVERIFIED_MS`].

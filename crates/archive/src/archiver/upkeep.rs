@@ -2,6 +2,8 @@
 
 use std::io;
 
+use cetera_state::StateExport;
+
 use super::Archiver;
 use super::review::{Checked, Review};
 use super::shared::{Task, Tenure};
@@ -18,6 +20,8 @@ const PROBE_INTERVAL_MS: u64 = 15_000;
 /// The delay after a failure doubles between these limits. The upper one bounds the recovery time after an outage.
 const BACKOFF_MIN_MS: u64 = 1_000;
 const BACKOFF_MAX_MS: u64 = 30_000;
+/// The longest wait for another member to confirm the state of a base. Any backup is better than none.
+const CONFIRMATION_WAIT_MS: u64 = 5 * cetera_node::limits::REPORT_EVERY_MS;
 
 /// The state that only [`Archiver::maintain`] uses. Its times are elapsed times.
 #[derive(Default)]
@@ -32,6 +36,17 @@ pub(super) struct Upkeep {
     probe_at: u64,
     review_backoff: Backoff,
     base_backoff: Backoff,
+    unconfirmed: Option<Candidate>,
+}
+
+/// The export for the next base.
+struct Candidate {
+    state: StateExport,
+    label: Label,
+    /// The run of the log and the member's repair count, from before the export.
+    run: u64,
+    repairs: u64,
+    wait_until: u64,
 }
 
 #[derive(Default)]
@@ -43,6 +58,8 @@ struct Backoff {
 impl Archiver {
     /// Does the work of [`Archiver::maintain`].
     pub(super) fn keep_up(&self, upkeep: &mut Upkeep) {
+        // An export keeps files open, so it is dropped unless a base is still due.
+        let unconfirmed = upkeep.unconfirmed.take();
         if self.tenure().is_none() {
             let mut shared = self.shared();
             [Task::Base, Task::Review, Task::Prune].into_iter().for_each(|task| shared.dismiss(task));
@@ -50,8 +67,14 @@ impl Archiver {
         }
         let mut catalog = self.inspect(upkeep);
         if let Some((tenure, reason)) = self.base_due(upkeep) {
+            let candidate = unconfirmed.filter(|it| it.run == tenure.run).map_or_else(|| self.export(&tenure), Ok);
+            let candidate = candidate.and_then(|it| self.may_export(it.repairs).map(|()| it));
+            if candidate.as_ref().is_ok_and(|it| self.awaits_confirmation(it)) {
+                upkeep.unconfirmed = candidate.ok();
+                return;
+            }
             drop(catalog);
-            let result = self.take_base(upkeep, &tenure, reason);
+            let result = candidate.map_err(Error::other).and_then(|it| self.take_base(upkeep, &tenure, it, reason));
             if self.is_stopped() {
                 return;
             }
@@ -111,9 +134,6 @@ impl Archiver {
             self.shared().dismiss(Task::Base);
             return None;
         };
-        if self.source.published().awaits_comparison {
-            return None;
-        }
         let shared = self.shared();
         // The head must first tell members without a key that the archive is now encrypted.
         let is_announced = shared.head.as_ref().is_none_or(|head| head.encrypted == tenure.head.encrypted);
@@ -139,15 +159,26 @@ impl Archiver {
         }
     }
 
-    /// Uploads a base and reads it back. The log is streamed from an earlier index, so it covers what follows the base.
-    fn take_base(&self, upkeep: &mut Upkeep, tenure: &Tenure, reason: &str) -> Result<(), Error> {
+    fn export(&self, tenure: &Tenure) -> io::Result<Candidate> {
         let repairs = self.source.published().repairs;
-        self.may_export(repairs).map_err(Error::other)?;
-        let state = self.source.export_logged().ok_or_else(|| Error::other("the member is fenced or stopping"))?;
+        self.may_export(repairs)?;
+        let state = self.source.export_logged().ok_or_else(|| io::Error::other("the member is fenced or stopping"))?;
         let cetera_node::Published { feature_level, etcd_flags, .. } = *self.source.published();
         let mut shared = self.shared();
         let label = Label { id: shared.rng.next_u64(), time_ms: shared.clock.now_ms, feature_level, etcd_flags };
-        drop(shared);
+        let wait_until = shared.clock.elapsed_ms + CONFIRMATION_WAIT_MS;
+        Ok(Candidate { state, label, run: tenure.run, repairs, wait_until })
+    }
+
+    /// Returns whether the exported state may have diverged without this member knowing it yet.
+    fn awaits_confirmation(&self, candidate: &Candidate) -> bool {
+        self.source.published().confirmed_index.is_some_and(|index| index < candidate.state.applied_index)
+            && self.shared().clock.elapsed_ms < candidate.wait_until
+    }
+
+    /// Uploads a base and reads it back. The log is streamed from an earlier index, so it covers what follows the base.
+    fn take_base(&self, upkeep: &mut Upkeep, tenure: &Tenure, candidate: Candidate, reason: &str) -> Result<(), Error> {
+        let Candidate { state, label, repairs, .. } = candidate;
         // Even a failed attempt may have completed the base.
         upkeep.reviewed = None;
         let (store, cipher) = (&*self.store, self.cipher.as_deref());

@@ -40,8 +40,8 @@ impl Verified {
         changed
     }
 
-    pub(super) fn has_any(&self) -> bool {
-        self.members.values().any(|(index, _)| *index > 0)
+    pub(super) fn highest_index(&self) -> u64 {
+        self.members.values().map(|(index, _)| *index).max().unwrap_or(0)
     }
 
     pub(super) fn overdue(&self) -> Arc<Vec<u64>> {

@@ -29,7 +29,7 @@ impl Node {
         self.refresh_migration();
         let is_running = |member| self.contacts.is_recent(member, limits::REPORT_STALE_MS, self.now_ms);
         self.dirty |= self.health.verify(is_running, self.now_ms);
-        self.dirty |= self.published.awaits_comparison != self.awaits_comparison();
+        self.dirty |= self.published.confirmed_index != self.confirmed_index();
         self.dirty |= self.health.memberships.review(self.now_ms);
         if self.health.is_fenced() {
             self.give_up_leadership(effects);
@@ -50,13 +50,10 @@ impl Node {
         }
     }
 
-    /// See [`crate::Published::awaits_comparison`]. The wait is limited, because any backup is better than none.
-    pub(super) fn awaits_comparison(&self) -> bool {
-        self.retention.unarchived.is_some()
-            && !self.health.was_confirmed()
-            && self.now_ms < self.leader_since_ms + 5 * limits::REPORT_EVERY_MS
-            && !self.group.is_sole_voter()
-            && !self.may_have_etcd_members()
+    /// See [`crate::Published::confirmed_index`].
+    pub(super) fn confirmed_index(&self) -> Option<u64> {
+        (self.retention.unarchived.is_some() && !self.group.is_sole_voter() && !self.may_have_etcd_members())
+            .then(|| self.health.confirmed_index())
     }
 
     fn report_state(&mut self, effects: &mut Effects) {

@@ -36,7 +36,7 @@ impl Node {
             migration: self.migration.status.clone(),
             repairs: self.repairs,
             divergences: self.divergences,
-            awaits_comparison: self.awaits_comparison(),
+            confirmed_index: self.confirmed_index(),
             ..published
         });
         effects.publish = Some(self.published.clone());
@@ -84,7 +84,7 @@ pub(super) fn published_state(
         logged_index: group.durable_index().min(state.applied_index()),
         repairs: 0,
         divergences: 0,
-        awaits_comparison: false,
+        confirmed_index: None,
         freshness: status.freshness,
         slow_disks: status.slow_disks,
         term: group.term(),

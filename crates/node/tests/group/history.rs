@@ -97,7 +97,7 @@ fn joiners_receive_the_restored_state() {
 }
 
 #[test]
-fn a_backup_waits_a_limited_time_for_a_confirmation_of_the_state() {
+fn only_an_equal_state_is_confirmed_for_a_backup() {
     for differs in [false, true] {
         let mut cluster = restored(&["a"; 3]);
         (1..3).for_each(|at| cluster.crash(at));
@@ -108,9 +108,8 @@ fn a_backup_waits_a_limited_time_for_a_confirmation_of_the_state() {
         cluster.step(0, vec![Event::Archived(Unarchived { after: 0, max_bytes: u64::MAX })]);
         cluster.elect(None);
         cluster.tick(seconds(6));
-        assert_eq!(cluster.published(0).awaits_comparison, differs);
-        cluster.tick(seconds(7));
-        assert!(!cluster.published(0).awaits_comparison);
+        let published = cluster.published(0);
+        assert_eq!(published.confirmed_index, Some(if differs { 0 } else { published.applied_index }));
     }
 }
 

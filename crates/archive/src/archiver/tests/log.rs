@@ -143,12 +143,35 @@ fn a_corrupt_leaders_revision_does_not_end_the_timeline() {
 #[test]
 fn a_base_waits_until_the_state_is_compared() {
     let world = World::new();
-    world.member(1).lock().awaits_comparison = true;
-    world.settle();
-    assert!(world.catalog().bases.is_empty());
-    world.member(1).lock().awaits_comparison = false;
+    let exported = export_unconfirmed(&world);
+    world.member(1).lock().confirmed_index = Some(exported);
+    world.archiver(1).maintain();
+    assert_eq!(world.catalog().bases[0].name.index, exported);
     world.settle();
     world.assert_caught_up(0);
+}
+
+#[test]
+fn a_base_waits_a_limited_time_and_omits_a_state_that_was_repaired() {
+    for repairs in [0, 1] {
+        let world = World::new();
+        let exported = export_unconfirmed(&world);
+        world.member(1).lock().repairs = repairs;
+        (0..2).for_each(|_| world.settle());
+        assert_eq!(world.catalog().bases[0].name.index, exported + repairs);
+        world.assert_caught_up(0);
+    }
+}
+
+/// Has the leader export a state whose last entry is unconfirmed, and commits another. Returns the exported index.
+fn export_unconfirmed(world: &World) -> u64 {
+    let exported = world.cluster.index();
+    world.member(1).lock().confirmed_index = Some(exported - 1);
+    world.archiver(1).sync();
+    world.archiver(1).maintain();
+    assert!(world.catalog().bases.is_empty());
+    world.cluster.commit(raftpb::EntryType::EntryNormal, Bytes::new());
+    exported
 }
 
 #[test]
