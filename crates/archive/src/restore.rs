@@ -117,11 +117,14 @@ fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
     Ok(Restored { state, timeline, cluster_id, time_ms, base: base.manifest.mark, bump, counts })
 }
 
-/// Tries the base before `suspect`, which a leader may have taken from a corrupt state before it was fenced.
+/// Avoids `suspect`, which a leader may have taken from a corrupt state before it was fenced. Tries the previous base
+/// and then the oldest, because trying every base would take quadratic time.
 fn run_without(reader: &Reader, plan: &Plan, suspect: &Base, limit: u64, error: &Error) -> Option<Restored> {
-    let older = *plan.bases.iter().rfind(|base| base.name.index < suspect.name.index)?;
-    reader.observer.warn(format!("{error}; trying the older base at revision {}", older.manifest.mark.revision));
-    let restored = run(reader, &Plan { bases: vec![older], ..*plan }, limit).ok()?;
+    let mut bases = plan.bases.iter().copied().filter(|base| base.name.index < suspect.name.index);
+    let restored = [bases.next_back(), bases.next()].into_iter().flatten().find_map(|older| {
+        reader.observer.warn(format!("{error}; trying the older base at revision {}", older.manifest.mark.revision));
+        run(reader, &Plan { bases: vec![older], ..*plan }, limit).ok()
+    })?;
     // A base of another log is not corrupt: two clusters used the archive, and either may be meant.
     let (own, theirs) = (Epoch::at(&restored.state.epochs, suspect.name.index)?, suspect.manifest.epoch?);
     let is_same_term = (own.term, own.first_index) == (theirs.term, theirs.first_index);

@@ -161,6 +161,7 @@ pub(crate) struct Local {
     pub(crate) fenced: bool,
     pub(crate) repairs: u64,
     pub(crate) confirmed_index: Option<u64>,
+    pub(crate) disputed: bool,
     pub(crate) low_on_space: bool,
     /// The last argument of [`Source::retain`].
     pub(crate) retained: Option<u64>,
@@ -220,6 +221,7 @@ impl Source for Member {
             repairs: local.repairs,
             divergences: 0,
             confirmed_index: local.confirmed_index,
+            disputed: local.disputed,
             history: Arc::new(HistoryStatus { history: *history, ..HistoryStatus::default() }),
             unverified: Arc::default(),
             disagreeing: Arc::default(),

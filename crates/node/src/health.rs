@@ -195,7 +195,12 @@ impl Health {
 
     /// Returns the last index at which a running member had the same state, or 0 while a difference is unresolved.
     pub(crate) fn confirmed_index(&self) -> u64 {
-        if self.undecided_since_ms.is_none() { self.verified.highest_index() } else { 0 }
+        if self.is_disputed() { 0 } else { self.verified.highest_index() }
+    }
+
+    /// Returns whether states differ without a majority.
+    pub(crate) fn is_disputed(&self) -> bool {
+        self.undecided_since_ms.is_some()
     }
 
     /// Returns the running members whose state has not been confirmed equal for [`limits::UNVERIFIED_MS`].
@@ -219,7 +224,7 @@ impl Health {
     /// Returns all fenced members, and those that reported being fenced since the last call, for the leader to repair.
     /// Returns `None` while this member's own state might be the wrong one.
     pub(crate) fn take_repair_requests(&mut self) -> Option<(BTreeSet<u64>, Vec<u64>)> {
-        if self.undecided_since_ms.is_some() {
+        if self.is_disputed() {
             return None;
         }
         let needs_repair = self.reports.take_repair_requests();

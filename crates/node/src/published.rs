@@ -76,6 +76,8 @@ pub struct Published {
     pub divergences: u64,
     /// The last index at which another member had the same state. `None` if a backup should not wait for that.
     pub confirmed_index: Option<u64>,
+    /// Whether another member's state differs, and no majority has decided which is correct.
+    pub disputed: bool,
     /// This member's history, and the members that do not share it.
     pub history: Arc<HistoryStatus>,
     /// Running members whose state could not be confirmed equal to this member's for [`crate::limits::UNVERIFIED_MS`].

@@ -91,6 +91,9 @@ impl Backup {
             flushed.map_err(|failure| failure.message)
         });
         self.log_notices();
+        if self.archiver.status().head.is_some_and(|head| !head.restorable) {
+            log::warning!("the backup was not restorable when last checked; a leader must first take a base");
+        }
         match result {
             Ok(()) => log::info!("finished the final backup upload"),
             Err(error) => log::warning!(

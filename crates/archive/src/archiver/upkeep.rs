@@ -20,7 +20,7 @@ const PROBE_INTERVAL_MS: u64 = 15_000;
 /// The delay after a failure doubles between these limits. The upper one bounds the recovery time after an outage.
 const BACKOFF_MIN_MS: u64 = 1_000;
 const BACKOFF_MAX_MS: u64 = 30_000;
-/// The longest wait for another member to confirm the state of a base. Any backup is better than none.
+/// The longest wait for another member to confirm the state of a base. An etcd member never does.
 const CONFIRMATION_WAIT_MS: u64 = 5 * cetera_node::limits::REPORT_EVERY_MS;
 
 /// The state that only [`Archiver::maintain`] uses. Its times are elapsed times.
@@ -179,6 +179,9 @@ impl Archiver {
     /// Uploads a base and reads it back. The log is streamed from an earlier index, so it covers what follows the base.
     fn take_base(&self, upkeep: &mut Upkeep, tenure: &Tenure, candidate: Candidate, reason: &str) -> Result<(), Error> {
         let Candidate { state, label, repairs, .. } = candidate;
+        if self.source.published().disputed {
+            return Err(Error::other("another member's state differs, and no majority has decided which is correct"));
+        }
         // Even a failed attempt may have completed the base.
         upkeep.reviewed = None;
         let (store, cipher) = (&*self.store, self.cipher.as_deref());

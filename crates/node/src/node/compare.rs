@@ -29,13 +29,15 @@ impl Node {
         self.refresh_migration();
         let is_running = |member| self.contacts.is_recent(member, limits::REPORT_STALE_MS, self.now_ms);
         self.dirty |= self.health.verify(is_running, self.now_ms);
-        self.dirty |= self.published.confirmed_index != self.confirmed_index();
         self.dirty |= self.health.memberships.review(self.now_ms);
         if self.health.is_fenced() {
             self.give_up_leadership(effects);
             return false;
         }
-        match self.health.evaluate(self.config.member_id, &self.state, is_running, self.now_ms) {
+        let finding = self.health.evaluate(self.config.member_id, &self.state, is_running, self.now_ms);
+        self.dirty |= self.published.confirmed_index != self.confirmed_index();
+        self.dirty |= self.published.disputed != self.health.is_disputed();
+        match finding {
             Finding::Healthy => {
                 if let Some(revision) = self.health.take_checked_compaction(self.config.member_id, &self.state) {
                     effects.tally.compaction_checked = Some(revision);
@@ -52,8 +54,7 @@ impl Node {
 
     /// See [`crate::Published::confirmed_index`].
     pub(super) fn confirmed_index(&self) -> Option<u64> {
-        (self.retention.unarchived.is_some() && !self.group.is_sole_voter() && !self.may_have_etcd_members())
-            .then(|| self.health.confirmed_index())
+        (self.retention.unarchived.is_some() && !self.group.is_sole_voter()).then(|| self.health.confirmed_index())
     }
 
     fn report_state(&mut self, effects: &mut Effects) {

@@ -37,6 +37,7 @@ impl Node {
             repairs: self.repairs,
             divergences: self.divergences,
             confirmed_index: self.confirmed_index(),
+            disputed: self.health.is_disputed(),
             ..published
         });
         effects.publish = Some(self.published.clone());
@@ -85,6 +86,7 @@ pub(super) fn published_state(
         repairs: 0,
         divergences: 0,
         confirmed_index: None,
+        disputed: false,
         freshness: status.freshness,
         slow_disks: status.slow_disks,
         term: group.term(),

@@ -110,6 +110,7 @@ fn only_an_equal_state_is_confirmed_for_a_backup() {
         cluster.tick(seconds(6));
         let published = cluster.published(0);
         assert_eq!(published.confirmed_index, Some(if differs { 0 } else { published.applied_index }));
+        assert_eq!(published.disputed, differs);
     }
 }
 

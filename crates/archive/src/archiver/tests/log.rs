@@ -163,6 +163,19 @@ fn a_base_waits_a_limited_time_and_omits_a_state_that_was_repaired() {
     }
 }
 
+#[test]
+fn a_disputed_state_is_never_a_base() {
+    let world = World::new();
+    export_unconfirmed(&world);
+    world.member(1).lock().disputed = true;
+    (0..4).for_each(|_| world.settle());
+    assert!(world.catalog().bases.is_empty());
+    assert!(world.archiver(1).status().failure.unwrap().message.contains("state differs"));
+    world.member(1).lock().disputed = false;
+    (0..3).for_each(|_| world.settle());
+    world.assert_caught_up(0);
+}
+
 /// Has the leader export a state whose last entry is unconfirmed, and commits another. Returns the exported index.
 fn export_unconfirmed(world: &World) -> u64 {
     let exported = world.cluster.index();

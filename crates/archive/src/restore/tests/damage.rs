@@ -111,14 +111,18 @@ fn a_corrupt_leaders_revisions_do_not_block_later_points() {
 
 #[test]
 fn a_corrupt_leaders_base_is_bypassed_unless_it_is_from_another_log() {
-    for is_same_log in [true, false] {
+    for (is_same_log, has_two_bases) in [(true, false), (true, true), (false, false), (false, true)] {
         let (mut fixture, _) = Fixture::with_three_chunks();
         let corrupt = crate::testing::Cluster::new();
         // The first request identifies the epoch.
         corrupt.put(if is_same_log { "key2" } else { "other" }, "2");
-        (0..8).for_each(|_| _ = corrupt.put("wrong", ""));
+        (0..7).for_each(|_| _ = corrupt.put("wrong", ""));
         corrupt.advance(9_000);
         let sound = std::mem::replace(&mut fixture.cluster, corrupt);
+        if has_two_bases {
+            fixture.base();
+        }
+        fixture.cluster.put("wrong", "");
         fixture.base();
         fixture.cluster = sound;
         fixture.cluster.elect(2);
