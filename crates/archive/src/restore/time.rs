@@ -52,8 +52,9 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     // A copy of an archive may have no modification times.
     let stored_ms = catalog.stored_ms.iter().find(|(name, _)| (name.first..=name.last).contains(&last.index));
 
-    let mut candidates = vec![found];
-    let cause = if before_step.is_some() || step.is_some() {
+    // A cause that leaves only one revision does not rule out the others.
+    if before_step.is_some() || step.is_some() {
+        let mut candidates = vec![found];
         candidates.extend(before_step.into_iter().chain(step.map(|pair| &pair[0])));
         // A step that separates no revisions still leaves the time of the next one open.
         let is_empty_step = step.is_some_and(|pair| pair[0].revision == found.revision);
@@ -64,24 +65,30 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         for at in (0..later.len()).filter(is_crossing).take(CANDIDATES_MAX) {
             candidates.push(refine(store, plan, later[at], time_ms)?);
         }
-        "the leader's clock ran backwards"
-    } else if stored_ms.is_some_and(|(_, stored_ms)| *stored_ms > 0 && last.time_ms > stored_ms + STORE_SKEW_MS) {
+        require_one(plan, time_ms, candidates, "the leader's clock ran backwards")?;
+    }
+    let doubt =
+        |other: Option<Mark>, cause| require_one(plan, time_ms, [found].into_iter().chain(other).collect(), cause);
+    if stored_ms.is_some_and(|(_, stored_ms)| *stored_ms > 0 && last.time_ms > stored_ms + STORE_SKEW_MS) {
         let stored = catalog.stored_ms.iter().rfind(|(_, stored_ms)| **stored_ms <= time_ms);
-        candidates.extend(stored.map(|(name, _)| name.end()).filter(|end| end.revision > found.revision));
-        "the leader's clock was ahead of the store's"
-    } else if was_behind(store, plan, found, time_ms)? {
+        let other = stored.map(|(name, _)| name.end()).filter(|end| end.revision > found.revision);
+        doubt(other, "the leader's clock was ahead of the store's")?;
+    }
+    if was_behind(store, plan, found, time_ms)? {
         let chunks =
             catalog.stored_ms.iter().filter(|(_, stored_ms)| **stored_ms <= time_ms).map(|(name, _)| name.end());
         let is_stored =
             |base: &&Base| catalog.base_files.iter().any(|(name, it)| *name == base.name && it.modified_ms <= time_ms);
         let stored = chunks.chain(catalog.bases.iter().filter(is_stored).map(|base| base.manifest.mark));
-        candidates.extend(stored.max_by_key(|mark| mark.index));
-        "the leader's clock was behind the store's"
-    } else {
-        let is_uncertain = seen.is_coarse || time_ms > found.time_ms + PRECISION_MS;
-        candidates.extend(seen.coarse_next.filter(|_| is_uncertain));
-        "the exact times of the revisions between these points were not recorded"
-    };
+        doubt(stored.max_by_key(|mark| mark.index), "the leader's clock was behind the store's")?;
+    }
+    let is_uncertain = seen.is_coarse || time_ms > found.time_ms + PRECISION_MS;
+    let other = seen.coarse_next.filter(|_| is_uncertain);
+    doubt(other, "the exact times of the revisions between these points were not recorded")
+}
+
+/// Fails unless all candidates have the same revision.
+fn require_one(plan: &Plan, time_ms: u64, mut candidates: Vec<Mark>, cause: &str) -> Result<(), Error> {
     candidates.sort_by_key(|mark| mark.index);
     candidates.dedup_by_key(|mark| mark.revision);
     if candidates.len() == 1 {
@@ -89,7 +96,7 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     }
     let mut message = format!("{} is ambiguous, because {cause}; choose one:", time_text(time_ms));
     for mark in candidates {
-        let _ = write!(message, "\n  {}", plan.archive.point(catalog.number, mark));
+        let _ = write!(message, "\n  {}", plan.archive.point(plan.catalog.number, mark));
     }
     Err(Error::other(message))
 }

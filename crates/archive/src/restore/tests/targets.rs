@@ -340,3 +340,19 @@ fn a_wrong_mark_without_a_new_revision_does_not_hide_later_writes() {
     fixture.puts(5);
     fixture.assert_fails(Time(START_MS + 14_500), &["ran backwards", "--to-revision 10)", "--to-revision 15)"]);
 }
+
+#[test]
+fn a_harmless_clock_step_does_not_hide_an_unobserved_period() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    for now_ms in [15_000, 11_000] {
+        fixture.cluster.lock().now_ms = START_MS + now_ms;
+        fixture.cluster.elect(1);
+        fixture.mark();
+    }
+    fixture.flush();
+    fixture.cluster.put("key", "");
+    fixture.cluster.advance(30_000);
+    fixture.puts(1);
+    fixture.chunk(14, 15, |header, _| header.coarse = vec![15]);
+    fixture.assert_fails(Time(START_MS + 20_000), &["not recorded", "--to-revision 10)", "--to-revision 12)"]);
+}
