@@ -1,5 +1,11 @@
-//! Defines the HTTP/2 settings of the ports that serve gRPC. Members and the gRPC proxy both use them, so that a client
-//! that works with one also works with the other.
+//! Defines the HTTP/2 settings of the ports that serve gRPC, and corrects the requests that arrive there. Members and
+//! the gRPC proxy share both, so that a client that works with one also works with the other.
+
+mod headers;
+mod hpack;
+mod normalize;
+
+pub use self::normalize::{Normalized, Normalizer};
 
 pub const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// Large enough that a stream with unread requests never blocks the others. The stream windows bound memory instead.

@@ -1,6 +1,6 @@
 //! Provides the building blocks that the frontend, the peer transport and the proxies share: sockets, TLS loading, gRPC
-//! framing, HTTP/2 settings, an HTTP client, timeouts, clocks, signals, service manager notifications, the open-file
-//! limit and histograms.
+//! framing, HTTP/2 settings and header corrections, an HTTP client, timeouts, clocks, signals, service manager
+//! notifications, the open-file limit and histograms.
 
 #![forbid(unsafe_code)]
 

@@ -182,7 +182,7 @@ impl Proxy {
         });
         tokio::select! {
             // A client may disconnect at any time.
-            _ = builder.serve_connection(TokioIo::new(stream), service) => {}
+            _ = builder.serve_connection(TokioIo::new(http2::Normalized::new(stream)), service) => {}
             () = eviction.must_close() => say!(Warn, "closed the connection of a client that stopped reading"),
         }
     }

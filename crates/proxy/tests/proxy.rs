@@ -4,6 +4,8 @@
 mod bursts;
 #[path = "proxy/failover.rs"]
 mod failover;
+#[path = "proxy/headers.rs"]
+mod headers;
 #[path = "proxy/large.rs"]
 mod large;
 #[path = "proxy/streams.rs"]

@@ -18,7 +18,6 @@
 //! - The services know nothing about HTTP, HTTP/2 streams or the runtime.
 
 pub(crate) mod abort;
-mod authority;
 mod buffered;
 pub(crate) mod call;
 pub mod http1;

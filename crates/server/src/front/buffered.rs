@@ -11,9 +11,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+use cetera_net::http2::Normalizer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::authority::AuthorityFixer;
 use super::pings::Scanner;
 
 const GATHERED_BYTES_MAX: usize = 256 << 10;
@@ -39,7 +39,7 @@ struct Inner<T> {
     sent: usize,
     sent_in_turn: usize,
     spare: Spare,
-    fixer: AuthorityFixer,
+    normalizer: Normalizer,
     has_read: bool,
     is_paused: bool,
     received: Scanner,
@@ -53,7 +53,7 @@ pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
         sent: 0,
         sent_in_turn: 0,
         spare,
-        fixer: AuthorityFixer::new(),
+        normalizer: Normalizer::default(),
         has_read: false,
         is_paused: false,
         received: Scanner::for_client(),
@@ -164,7 +164,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Buffered<T> {
             return Poll::Pending;
         }
         let before = buf.filled().len();
-        let read = inner.fixer.poll_read(&mut inner.io, cx, buf);
+        let read = inner.normalizer.poll_read(&mut inner.io, cx, buf);
         inner.has_read |= buf.filled().len() > before;
         inner.received.scan(&buf.filled()[before..]);
         read

@@ -1,0 +1,255 @@
+//! Finds the header blocks in the bytes that a client sends, and replaces those that `h2` would reject although etcd
+//! accepts them.
+//!
+//! Other frames, and blocks that need no correction, stay in the reader's buffer. HTTP/1 passes through unchanged.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::HEADER_LIST_BYTES_MAX;
+use super::headers::{Headers, Malformed};
+
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const HEADER_BYTES: usize = 9;
+/// The largest frame payload that `h2` accepts.
+const FRAME_BYTES_MAX: usize = 16 << 10;
+const HEADERS: u8 = 1;
+const CONTINUATION: u8 = 9;
+const END_STREAM: u8 = 0x01;
+const END_HEADERS: u8 = 0x04;
+const PADDED: u8 = 0x08;
+const PRIORITY: u8 = 0x20;
+/// A frame to which `h2` responds by closing the connection with a protocol error.
+const STRAY_CONTINUATION: [u8; HEADER_BYTES] = [0, 0, 0, CONTINUATION, END_HEADERS, 0, 0, 0, 1];
+
+/// Corrects the request headers of one connection as they are read.
+#[derive(Debug, Default)]
+pub struct Normalizer {
+    /// The bytes of the preface that have arrived.
+    preface_bytes: usize,
+    /// The number of bytes to pass on without looking at them.
+    skip: u64,
+    /// An incomplete frame header, or an incomplete frame of a header block.
+    partial: Vec<u8>,
+    /// A header block that continues in the next frame.
+    open: Option<Block>,
+    headers: Headers,
+    /// Output that did not stay in the reader's buffer.
+    output: Bytes,
+}
+
+#[derive(Debug)]
+struct Block {
+    stream: [u8; 4],
+    ends_stream: bool,
+    fields: Vec<u8>,
+}
+
+impl Normalizer {
+    /// Reads from `io` into `buf`.
+    pub fn poll_read(
+        &mut self,
+        io: &mut (impl AsyncRead + Unpin),
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        while self.output.is_empty() {
+            let start = buf.filled().len();
+            ready!(Pin::new(&mut *io).poll_read(cx, buf))?;
+            let input = &buf.filled()[start..];
+            let is_eof = input.is_empty();
+            let kept = self.push(input);
+            buf.set_filled(start + kept);
+            if kept > 0 || is_eof {
+                return Poll::Ready(Ok(()));
+            }
+        }
+        let len = self.output.len().min(buf.remaining());
+        buf.put_slice(&self.output.split_to(len));
+        Poll::Ready(Ok(()))
+    }
+
+    /// Consumes `input`, and returns how much of its start is output as it is. Further output goes to `self.output`.
+    fn push(&mut self, input: &[u8]) -> usize {
+        let (mut kept, mut at, mut out) = (0, 0, Vec::new());
+        while at < input.len() {
+            let (len, is_unchanged) = self.step(&input[at..], &mut out);
+            if is_unchanged && kept == at {
+                kept += len;
+            } else if is_unchanged {
+                out.extend_from_slice(&input[at..at + len]);
+            }
+            at += len;
+        }
+        if !out.is_empty() {
+            self.output = out.into();
+        }
+        kept
+    }
+
+    /// Consumes the start of `input`. Returns its length, and whether the caller should output it unchanged.
+    fn step(&mut self, input: &[u8], out: &mut Vec<u8>) -> (usize, bool) {
+        if self.skip > 0 {
+            let len = self.skip.min(input.len() as u64);
+            self.skip -= len;
+            return (len as usize, true);
+        }
+        if self.preface_bytes < PREFACE.len() {
+            let len = input.len().min(PREFACE.len() - self.preface_bytes);
+            if !PREFACE[self.preface_bytes..].starts_with(&input[..len]) {
+                self.skip = u64::MAX;
+            }
+            self.preface_bytes += len;
+            return (len, true);
+        }
+        if self.partial.is_empty()
+            && let Some(frame) = input.get(..needed_bytes(input))
+        {
+            return (frame.len(), self.frame(frame, out));
+        }
+        let len = input.len().min(needed_bytes(&self.partial) - self.partial.len());
+        self.partial.extend_from_slice(&input[..len]);
+        if self.partial.len() == needed_bytes(&self.partial) {
+            let frame = std::mem::take(&mut self.partial);
+            if self.frame(&frame, out) {
+                out.extend_from_slice(&frame);
+            }
+        }
+        (len, false)
+    }
+
+    /// Handles the [`needed_bytes`] of a frame. Returns whether they are output unchanged.
+    fn frame(&mut self, frame: &[u8], out: &mut Vec<u8>) -> bool {
+        self.try_frame(frame, out).unwrap_or_else(|Malformed| {
+            self.skip = u64::MAX;
+            out.extend_from_slice(&STRAY_CONTINUATION);
+            false
+        })
+    }
+
+    fn try_frame(&mut self, frame: &[u8], out: &mut Vec<u8>) -> Result<bool, Malformed> {
+        let (header, payload) = frame.split_first_chunk::<HEADER_BYTES>().expect("the frame has its header");
+        let [_, _, _, kind, flags, stream @ ..] = *header;
+        let is_last = flags & END_HEADERS != 0;
+        let mut block = match self.open.take() {
+            None if !is_block_frame(header) => {
+                self.skip = payload_bytes(header) as u64;
+                return Ok(true);
+            }
+            None if kind == HEADERS => {
+                let fields = fields(flags, payload).ok_or(Malformed)?;
+                let block = Block { stream, ends_stream: flags & END_STREAM != 0, fields: Vec::new() };
+                if is_last {
+                    let Some(fields) = self.headers.correct(fields)? else { return Ok(true) };
+                    Block { fields, ..block }.put(out);
+                } else {
+                    self.open = Some(Block { fields: fields.to_vec(), ..block });
+                }
+                return Ok(false);
+            }
+            Some(block) if kind == CONTINUATION && is_block_frame(header) && stream == block.stream => block,
+            _ => return Err(Malformed),
+        };
+        block.fields.extend_from_slice(payload);
+        if block.fields.len() > HEADER_LIST_BYTES_MAX as usize {
+            return Err(Malformed);
+        }
+        if is_last {
+            let fields = self.headers.correct(&block.fields)?.unwrap_or(block.fields);
+            Block { fields, ..block }.put(out);
+        } else {
+            self.open = Some(block);
+        }
+        Ok(false)
+    }
+}
+
+impl Block {
+    /// Appends the block in as few frames as possible.
+    fn put(&self, out: &mut Vec<u8>) {
+        let (mut kind, mut flags) = (HEADERS, if self.ends_stream { END_STREAM } else { 0 });
+        let mut rest = &self.fields[..];
+        while kind == HEADERS || !rest.is_empty() {
+            let payload;
+            (payload, rest) = rest.split_at(rest.len().min(FRAME_BYTES_MAX));
+            out.extend_from_slice(&(payload.len() as u32).to_be_bytes()[1..]);
+            out.extend_from_slice(&[kind, if rest.is_empty() { flags | END_HEADERS } else { flags }]);
+            out.extend_from_slice(&self.stream);
+            out.extend_from_slice(payload);
+            (kind, flags) = (CONTINUATION, 0);
+        }
+    }
+}
+
+fn payload_bytes(&[a, b, c, ..]: &[u8; HEADER_BYTES]) -> usize {
+    u32::from_be_bytes([0, a, b, c]) as usize
+}
+
+/// Returns whether a frame holds part of a header block. An oversized one is left for `h2` to reject.
+fn is_block_frame(header: &[u8; HEADER_BYTES]) -> bool {
+    matches!(header[3], HEADERS | CONTINUATION) && payload_bytes(header) <= FRAME_BYTES_MAX
+}
+
+/// Returns how much of the frame that starts with `start` must be seen at once: all of it, or only its header.
+fn needed_bytes(start: &[u8]) -> usize {
+    HEADER_BYTES + start.first_chunk().filter(|header| is_block_frame(header)).map_or(0, payload_bytes)
+}
+
+/// Returns the payload of a HEADERS frame without its padding and priority.
+fn fields(flags: u8, mut payload: &[u8]) -> Option<&[u8]> {
+    let padding = if flags & PADDED == 0 { 0 } else { usize::from(*payload.split_off_first()?) };
+    payload.get(if flags & PRIORITY == 0 { 0 } else { 5 }..payload.len().checked_sub(padding)?)
+}
+
+/// A connection whose input passes through a [`Normalizer`].
+#[derive(Debug)]
+pub struct Normalized<T> {
+    io: T,
+    normalizer: Normalizer,
+}
+
+impl<T> Normalized<T> {
+    pub fn new(io: T) -> Self {
+        Normalized { io, normalizer: Normalizer::default() }
+    }
+}
+
+impl<T: AsyncRead + Unpin> AsyncRead for Normalized<T> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let Normalized { io, normalizer } = self.get_mut();
+        normalizer.poll_read(io, cx, buf)
+    }
+}
+
+impl<T: AsyncWrite + Unpin> AsyncWrite for Normalized<T> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.io.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests;
