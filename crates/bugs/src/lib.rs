@@ -156,6 +156,10 @@ bugs! {
     RightsOfProposal = "rights-of-proposal",
     /// Users keep their old permissions when their role changes.
     RightsNotRenewed = "rights-not-renewed",
+
+    // Clients.
+    /// A write ends with `DeadlineExceeded` at its deadline on the member's clock, which can precede the client's.
+    EarlyDeadline = "early-deadline",
 }
 
 impl Bug {

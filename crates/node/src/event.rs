@@ -167,6 +167,9 @@ pub enum Event {
     Join(Ticket, Box<Report>),
     /// The shell is shutting down. The node rejects new requests and fails the waiting ones.
     Stop,
+    /// Writes and membership changes that their clients have canceled. Those that have not left this member are dropped
+    /// without a reply.
+    Withdraw(Vec<Ticket>),
 }
 
 /// The reason that the node did not complete a request. `E:` names the corresponding etcd error.

@@ -1,8 +1,9 @@
 //! Tracks writes and membership changes from their arrival until their result is known.
 //!
 //! The writes of one batch enter the log as one append. While there is no leader, leadership is being transferred or
-//! too much is in flight, proposals are held in order and proposed later. A waiter gets its result when the entry is
-//! applied on this member or, for a membership change, when that is also durable here. Otherwise it times out.
+//! too much is in flight, proposals are held in order and proposed later, unless their clients cancel them first. A
+//! waiter gets its result when the entry is applied on this member or, for a membership change, when that is also
+//! durable here. Otherwise it times out.
 //!
 //! Invariant: a proposal leaves this member at most once. Held proposals have never been sent, and sent ones are never
 //! proposed again.
@@ -12,7 +13,7 @@
 mod held;
 mod waiters;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use cetera_proto::{etcdserverpb as pb, raftpb};
@@ -31,6 +32,8 @@ pub(crate) struct Proposals {
     /// Proposals that arrived in this step.
     arrived: Vec<Proposal>,
     arrived_changes: Vec<Change>,
+    /// The requests that were canceled in this step.
+    withdrawn: BTreeSet<Ticket>,
     /// Proposals that wait for a leader.
     held: Held,
     waiters: Waiters,
@@ -43,6 +46,7 @@ impl Proposals {
         Self {
             arrived: Vec::new(),
             arrived_changes: Vec::new(),
+            withdrawn: BTreeSet::new(),
             held: Held::default(),
             waiters: Waiters::default(),
             own_requests: nonce,
@@ -55,6 +59,17 @@ impl Proposals {
 
     pub(crate) fn arrive_change(&mut self, change: Change) {
         self.arrived_changes.push(change);
+    }
+
+    pub(crate) fn withdraw(&mut self, tickets: Vec<Ticket>) {
+        self.withdrawn.extend(tickets);
+    }
+
+    /// Drops the held requests that were canceled, in one pass for the whole step.
+    pub(crate) fn drop_withdrawn(&mut self) {
+        if !self.withdrawn.is_empty() {
+            self.held.remove(&std::mem::take(&mut self.withdrawn));
+        }
     }
 
     pub(crate) fn has_arrived(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Defines gRPC's message framing and status codes.
+//! Defines gRPC's message framing, status codes and timeouts.
 
 use std::fmt;
 
@@ -12,6 +12,12 @@ pub const PREFIX_BYTES: usize = 5;
 pub fn prefix(len: usize) -> [u8; PREFIX_BYTES] {
     let len = u32::try_from(len).expect("a response is below 4 GiB").to_be_bytes();
     [0, len[0], len[1], len[2], len[3]]
+}
+
+/// Returns how long a server lets a write outlive its timeout, so that the client's timer fires first. It allows for a
+/// late timer, and for clocks that run at different rates.
+pub fn write_grace_ms(timeout_ms: u64) -> u64 {
+    250 + timeout_ms / 16
 }
 
 /// The status that ends an RPC whose message is too large or cannot be decompressed.

@@ -37,6 +37,31 @@ impl Method {
     pub fn is_open_ended(&self) -> bool {
         self.kind != Kind::Unary || matches!(self.id, MethodId::Lock | MethodId::Campaign)
     }
+
+    /// Returns whether the RPC may change the cluster, so that sending it again may apply it twice. That is assumed of
+    /// every unary RPC that is not listed here.
+    pub fn is_write(&self) -> bool {
+        let is_read = matches!(
+            self.id,
+            MethodId::Range
+                | MethodId::LeaseTimeToLive
+                | MethodId::LeaseLeases
+                | MethodId::MemberList
+                | MethodId::Status
+                | MethodId::Defragment
+                | MethodId::Hash
+                | MethodId::HashKv
+                | MethodId::Authenticate
+                | MethodId::AuthStatus
+                | MethodId::UserGet
+                | MethodId::UserList
+                | MethodId::RoleGet
+                | MethodId::RoleList
+                | MethodId::Leader
+                | MethodId::MigrationStatus
+        );
+        self.kind == Kind::Unary && !is_read && !matches!(self.service_id, ServiceId::Health | ServiceId::Browse)
+    }
 }
 
 impl fmt::Display for Method {

@@ -7,6 +7,7 @@ mod admission;
 mod answers;
 mod call;
 mod caller;
+mod deadline;
 mod flags;
 mod members;
 mod message;

@@ -15,6 +15,8 @@
 //! - Large responses do not block small ones. A call hands its connection at most 256 KiB at a time ([`call`]), a
 //!   connection sends about 1 MiB per turn ([`buffered`]), and the kernel holds at most 256 KiB unsent ([`listen`]).
 //! - A connection that holds too much memory is throttled, rejected or closed before any other is ([`ledger`]).
+//! - A write that may have been proposed never ends in a way that tells its client to resend it: with
+//!   `DeadlineExceeded`, `Canceled`, or a reset of its stream ([`cetera_services::deadline`]).
 //! - The services know nothing about HTTP, HTTP/2 streams or the runtime.
 
 pub(crate) mod abort;
@@ -55,7 +57,7 @@ use crate::requests::RequestObserver;
 /// Shorter slices are copied into a shared buffer; longer ones are sent without copying.
 const COPY_BYTES_MAX: usize = 4 << 10;
 const ARENA_BYTES: usize = 64 << 10;
-/// Interval between checks for pending unary calls whose client has disconnected.
+/// Interval at which blocked calls recount their unread request bytes.
 const SWEEP_MS: u64 = 1_000;
 
 /// The calls and queues of one frontend thread, shared by its tasks.
@@ -65,6 +67,8 @@ pub(crate) struct Frontend {
     pub(crate) ledger: Rc<Ledger>,
     /// Request bytes left unread until their clients read pending responses.
     pub(crate) unread: Cell<usize>,
+    /// Set when the services have refused a call because the member was removed.
+    is_removed: Cell<bool>,
     spare: buffered::Spare,
     pub(crate) counters: Arc<FrontendCounters>,
     observer: RequestObserver,
@@ -127,6 +131,7 @@ impl Frontend {
             max_message_bytes,
             ledger: Ledger::new(Arc::clone(&memory)),
             unread: Cell::default(),
+            is_removed: Cell::default(),
             spare: buffered::Spare::default(),
             counters,
             observer,
@@ -196,9 +201,10 @@ impl Frontend {
     fn end(&self, call: CallId, code: u32, last: impl FnOnce(&mut Call)) {
         let inner = &mut *self.inner.borrow_mut();
         let Some(mut open) = inner.calls.remove(call) else { return };
+        let was_finished = open.is_finished();
+        last(&mut open);
         // If the services have finished the call, they need no cancellation.
-        if !open.is_finished() {
-            last(&mut open);
+        if !was_finished {
             self.handled(&mut open, &Status { code, message: String::new() }, Instant::now());
             inner.push(Inbound::Cancel { call });
         }
@@ -251,10 +257,11 @@ impl Frontend {
         self.ledger.is_quiet() && self.inner.borrow().earliest_deadline_ms >= at_ms
     }
 
-    /// Ends calls that are past their deadline and, periodically, unary calls whose client has disconnected.
+    /// Ends calls that are past their deadline.
     pub(crate) fn expire(&self, now_ms: u64) {
         self.ledger.tick(now_ms);
-        let inner = &mut *self.inner.borrow_mut();
+        let mut guard = self.inner.borrow_mut();
+        let inner = &mut *guard;
         let sweep = now_ms >= inner.next_sweep_ms;
         if now_ms < inner.earliest_deadline_ms && !sweep {
             return;
@@ -262,14 +269,11 @@ impl Frontend {
         if sweep {
             inner.next_sweep_ms = now_ms + SWEEP_MS;
         }
-        let mut cx = Context::from_waker(Waker::noop());
         let mut ended = Vec::new();
         inner.earliest_deadline_ms = u64::MAX;
         for (id, call) in inner.calls.iter_mut() {
             if call.deadline_ms <= now_ms {
-                ended.push((id, true));
-            } else if sweep && call.companion.is_none() && call.poll_reset(&mut cx).is_ready() {
-                ended.push((id, false));
+                ended.push(id);
             } else {
                 inner.earliest_deadline_ms = inner.earliest_deadline_ms.min(call.deadline_ms);
                 // Let the companion of a blocked call recount its unread request bytes.
@@ -278,17 +282,9 @@ impl Frontend {
                 }
             }
         }
-        for (id, expired) in ended {
-            let mut call = inner.calls.remove(id).expect("the call was open above");
-            if call.is_finished() {
-                continue;
-            }
-            let code = if expired { Code::DeadlineExceeded } else { Code::Canceled };
-            if expired {
-                call.expire(deadline_passed());
-            }
-            self.handled(&mut call, &other(code, String::new()), Instant::now());
-            inner.push(Inbound::Cancel { call: id });
+        drop(guard);
+        for id in ended {
+            self.end(id, Code::DeadlineExceeded as u32, Call::expire);
         }
     }
 
@@ -376,6 +372,12 @@ impl Frontend {
                     if open.finish(status) == Sent::Gone {
                         inner.calls.remove(call);
                     }
+                }
+                Outbound::Refused { status, .. } => {
+                    self.is_removed.set(true);
+                    let Some(mut open) = inner.calls.remove(call) else { continue };
+                    self.handled(&mut open, &status, *now.get_or_insert_with(Instant::now));
+                    open.refuse(status);
                 }
             }
         }
@@ -491,11 +493,6 @@ impl Inner {
             }
         }
     }
-}
-
-/// G-11.
-fn deadline_passed() -> Status {
-    other(Code::DeadlineExceeded, "context deadline exceeded")
 }
 
 pub(crate) struct ConnectionGuard {

@@ -70,6 +70,8 @@ pub(crate) struct Context<N> {
 #[derive(Default)]
 pub(crate) struct Outbox {
     pub(crate) proposals: Vec<Proposal>,
+    /// The writes whose clients have canceled them.
+    withdrawn: Vec<Ticket>,
     pub(crate) reads: Vec<Ticket>,
     pub(crate) renewals: Vec<Renewal>,
     pub(crate) settling: Vec<Ticket>,
@@ -117,6 +119,11 @@ impl<N: NodeAccess> Context<N> {
         if self.counts != Counts::default() {
             self.node.count(&std::mem::take(&mut self.counts));
         }
+        if !self.outbox.withdrawn.is_empty() {
+            // The node may propose a write before it takes the next event.
+            self.outbox.proposals.retain(|proposal| self.calls.contains_key(&CallId(proposal.ticket.slot)));
+            self.node.send(Event::Withdraw(std::mem::take(&mut self.outbox.withdrawn)));
+        }
         if !self.outbox.proposals.is_empty() {
             self.node.send(Event::Propose(std::mem::take(&mut self.outbox.proposals)));
         }
@@ -160,6 +167,11 @@ impl<N: NodeAccess> Context<N> {
     pub(crate) fn confirm(&mut self, call: CallId, wait: impl Into<Wait>) {
         self.outbox.reads.push(self.ticket(call));
         self.wait(call, wait);
+    }
+
+    /// Drops the write of a canceled RPC, unless it has been proposed.
+    pub(crate) fn withdraw(&mut self, call: CallId) {
+        self.outbox.withdrawn.push(self.ticket(call));
     }
 
     pub(crate) fn stream(&mut self, call: CallId, service: ServiceId) {

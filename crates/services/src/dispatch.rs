@@ -12,7 +12,7 @@ use crate::access::NodeAccess;
 use crate::admission::{Admission, check_member};
 use crate::auth::{self, Auth};
 use crate::browse::Browse;
-use crate::calls::wait::Wait;
+use crate::calls::wait::{Wait, cluster};
 use crate::calls::{Call, Held, State};
 use crate::cluster::Cluster;
 use crate::context::Context;
@@ -114,6 +114,9 @@ impl<N: NodeAccess> RpcServices<N> {
         self.keep_opened();
         let caller = match self.admission.admit(&self.cx, call, method, metadata) {
             Ok(caller) => caller,
+            Err(error) if self.cx.is_removed => {
+                return self.cx.out.push(Outbound::Refused { call, status: error.into() });
+            }
             Err(error) => return self.cx.finish(call, error),
         };
         let call = Call { id: call, method, caller };
@@ -216,7 +219,9 @@ impl<N: NodeAccess> RpcServices<N> {
             Some(State::Proposing(..)) => {
                 self.cx.counts.settled += 1;
                 self.cx.counts.failed += 1;
+                self.cx.withdraw(call);
             }
+            Some(State::Waiting(Wait::Cluster(cluster::Wait::Change(_)))) => self.cx.withdraw(call),
             Some(State::Opened(_) | State::Held(_) | State::Waiting(_)) => {}
             // The cancellation raced with the response. A lock must not stay with a client that has gone.
             None if call.0 < FIRST_INTERNAL_CALL => {

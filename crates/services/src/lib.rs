@@ -19,6 +19,7 @@ mod calls;
 pub mod cluster;
 mod context;
 mod counts;
+pub mod deadline;
 mod dispatch;
 mod election;
 mod fair;

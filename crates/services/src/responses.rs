@@ -136,7 +136,8 @@ impl Responses {
         let Some(response) = self.open.get_mut(&call) else { return };
         let Stage::Producing(mut charge) = std::mem::replace(&mut response.stage, Stage::Sending) else { return };
         self.jobs -= 1;
-        if let Err(status) = result {
+        if let Err(cause) = result {
+            let status = response.failure(cause);
             return self.end(cx, call, status);
         }
         if let Some(Produced { data, capacity, ends_message, ends_call }) = response.take_produced() {

@@ -185,6 +185,13 @@ pub fn other(code: Code, message: impl Into<String>) -> Status {
     Status { code: code as u32, message: message.into() }
 }
 
+/// Returns the status of a write that was executed, but whose response cannot be delivered. No client resends a write
+/// after this code.
+pub fn response_lost(cause: &str) -> Status {
+    let cause = cause.strip_prefix("etcdserver: ").unwrap_or(cause);
+    other(Code::DataLoss, format!("etcdserver: the request was applied, but its response was lost: {cause}"))
+}
+
 /// Returns grpc-go's status for a method without a handler.
 pub fn unimplemented(method: &cetera_proto::services::Method) -> Status {
     other(Code::Unimplemented, format!("unknown method {} for service {}", method.name, method.service))

@@ -132,7 +132,7 @@ impl<S: Services> MemoryFrontend<S> {
                     }
                 }
                 Outbound::Rejected { .. } => {}
-                Outbound::Finish { call, status } => {
+                Outbound::Finish { call, status } | Outbound::Refused { call, status } => {
                     let response = self.responses.get_mut(&call).expect("services only end open RPCs");
                     assert!(response.status.is_none(), "{call:?} ended twice");
                     response.status = Some(status);

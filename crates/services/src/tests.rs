@@ -3,6 +3,7 @@
 mod auth;
 mod browse;
 mod callers;
+mod canceled;
 mod cluster;
 mod cold;
 mod health;
@@ -741,8 +742,10 @@ fn a_cancelled_call_gets_no_response() {
     let put = harness.frontend.call(PUT, &PutRequest { key: "a".into(), ..Default::default() });
     let range = harness.frontend.call(RANGE, &RangeRequest { key: "a".into(), ..Default::default() });
     harness.frontend.turn(&mut Vec::new());
+    let mut replies = harness.node.settle();
     harness.frontend.cancel(put);
     harness.frontend.cancel(range);
+    harness.frontend.turn(&mut replies);
     harness.turn();
     assert!(harness.frontend.response(put).messages.is_empty() && harness.frontend.response(put).status.is_none());
     assert!(harness.frontend.response(range).messages.is_empty() && harness.frontend.response(range).status.is_none());

@@ -112,6 +112,13 @@ pub enum Outbound {
         call: CallId,
         status: Status,
     },
+    /// Ends an RPC that did not start, because this member was removed and will never serve again. The frontend should
+    /// disconnect its clients, and let this one repeat the RPC elsewhere if the protocol allows. Otherwise it sends
+    /// `status`.
+    Refused {
+        call: CallId,
+        status: Status,
+    },
 }
 
 impl Outbound {
@@ -121,7 +128,8 @@ impl Outbound {
             | Outbound::Messages { call, .. }
             | Outbound::Part { call, .. }
             | Outbound::Rejected { call, .. }
-            | Outbound::Finish { call, .. } => *call,
+            | Outbound::Finish { call, .. }
+            | Outbound::Refused { call, .. } => *call,
         }
     }
 }

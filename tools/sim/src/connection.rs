@@ -19,6 +19,7 @@ use prost::Message as _;
 use self::download::Download;
 use self::login::{Login, needs_login};
 use crate::client::{CallId, ClientEvent, Conn, WatchKey};
+use crate::packet::Packet;
 
 /// Watch responses for the client, and watch requests to send.
 type WatchOutput = (Vec<(WatchKey, WatchMessage)>, Vec<WatchSend>);
@@ -51,7 +52,16 @@ struct Pending {
     record: usize,
     lane: u32,
     method: MethodId,
+    /// When the client's timer fires.
+    deadline_us: u64,
     body: Option<Bytes>,
+}
+
+/// One transmission of a call.
+pub(crate) struct Attempt {
+    pub(crate) call: u64,
+    pub(crate) packet: Packet,
+    pub(crate) deadline_us: u64,
 }
 
 #[derive(Debug)]
@@ -138,8 +148,8 @@ impl Connections {
         conn: Conn,
         id: CallId,
         request: Request,
-        now_us: u64,
-    ) -> Option<(u64, MethodId, Bytes)> {
+        (now_us, timeout_us): (u64, u64),
+    ) -> Option<Attempt> {
         let Connection { client, member, open, .. } = *self.get(conn);
         let lane = self.take_lane(client);
         let (method, body) = encode(&request);
@@ -157,11 +167,31 @@ impl Connections {
             return None;
         }
         self.history.calls[record].outcome = Outcome::Unknown("the run ended".to_owned());
+        let pending = Pending { id, record, lane, method, deadline_us: now_us + timeout_us, body: None };
+        Some(self.attempt(conn, pending, body, now_us))
+    }
+
+    /// Sends a call again if it ended with a timeout or a cancellation before the client's own timer fired, as Go's
+    /// clientv3 does even for a write. The history keeps a single call, so a second effect is a violation.
+    pub(crate) fn resend(&mut self, conn: Conn, call: u64, status: &Status, now_us: u64) -> Option<Attempt> {
+        let is_context_error = [Code::DeadlineExceeded as u32, Code::Canceled as u32].contains(&status.code);
+        let calls = &mut self.get_mut(conn).calls;
+        if !is_context_error || calls.get(&call)?.deadline_us <= now_us {
+            return None;
+        }
+        let pending = calls.remove(&call)?;
+        let (_, body) = encode(&self.history.calls[pending.record].request);
+        Some(self.attempt(conn, pending, body, now_us))
+    }
+
+    fn attempt(&mut self, conn: Conn, pending: Pending, body: Bytes, now_us: u64) -> Attempt {
+        let Pending { method, deadline_us, .. } = pending;
         let connection = self.get_mut(conn);
-        let number = connection.next_call;
+        let call = connection.next_call;
         connection.next_call += 1;
-        connection.calls.insert(number, Pending { id, record, lane, method, body: None });
-        Some((number, method, body))
+        connection.calls.insert(call, pending);
+        let timeout_ms = Some((deadline_us - now_us).div_ceil(1_000));
+        Attempt { call, packet: Packet::Open { method, body, half_close: true, token: None, timeout_ms }, deadline_us }
     }
 
     fn take_lane(&mut self, client: usize) -> u32 {

@@ -13,12 +13,20 @@ pub(crate) enum Packet {
         body: Bytes,
         half_close: bool,
         token: Option<Bytes>,
+        timeout_ms: Option<u64>,
     },
     /// A further message of a call.
     Message {
         body: Bytes,
     },
     Cancel,
+}
+
+impl Packet {
+    /// Opens a call without a token or a timeout.
+    pub(crate) fn open(method: MethodId, body: Bytes) -> Packet {
+        Packet::Open { method, body, half_close: method != MethodId::Watch, token: None, timeout_ms: None }
+    }
 }
 
 /// A packet from a member to a client.

@@ -17,7 +17,7 @@ use self::operator::Operator;
 use crate::backup::Backup;
 use crate::client::{CallId, Client, ClientEvent, Conn, Io, WatchKey};
 use crate::clock::Clock;
-use crate::connection::WatchSend;
+use crate::connection::{Attempt, WatchSend};
 use crate::core::{Core, SimEvent};
 use crate::host::{Host, Role, initial_members};
 use crate::packet::{Packet, ServerPacket};
@@ -211,6 +211,10 @@ impl World {
             }
             ServerPacket::End(status) => {
                 self.core.trace.note(now_us, Kind::Down, conn.0, call, u64::from(status.code));
+                if let Some(attempt) = self.core.connections.resend(conn, call, &status, now_us) {
+                    self.note("CLIENT", "resent calls", (conn, call, status.message));
+                    return send_attempt(&mut self.core, conn, attempt);
+                }
                 match self.core.connections.end(conn, call, status, now_us) {
                     Ok(Some(event)) => self.deliver(client, event),
                     Ok(None) => {}
@@ -308,11 +312,14 @@ const LOGIN_PAUSE_US: (u64, u64) = (20_000, 200_000);
 /// The longest text of a client event in the trace.
 const TEXT_MAX: usize = 400;
 
+fn send_attempt(core: &mut Core, conn: Conn, Attempt { call, packet, deadline_us }: Attempt) {
+    core.send_up(conn, call, packet);
+    core.at(deadline_us, SimEvent::Timeout { conn, call });
+}
+
 fn send_watch(core: &mut Core, conn: Conn, send: WatchSend) {
     match send {
-        WatchSend::Open(call, body) => {
-            core.send_up(conn, call, Packet::Open { method: MethodId::Watch, body, half_close: false, token: None });
-        }
+        WatchSend::Open(call, body) => core.send_up(conn, call, Packet::open(MethodId::Watch, body)),
         WatchSend::Message(call, body) => core.send_up(conn, call, Packet::Message { body }),
     }
 }
@@ -379,11 +386,8 @@ impl Io for ClientIo<'_> {
         if self.core.trace.is_readable() {
             self.say(|| format!("calls m{member} on {conn:?}, call {id}: {request:?}"));
         }
-        match self.core.connections.call(conn, id, request, self.core.now_us) {
-            Some((call, method, body)) => {
-                self.core.send_up(conn, call, Packet::Open { method, body, half_close: true, token: None });
-                self.core.after(timeout_us, SimEvent::Timeout { conn, call });
-            }
+        match self.core.connections.call(conn, id, request, (self.core.now_us, timeout_us)) {
+            Some(attempt) => send_attempt(self.core, conn, attempt),
             None => {
                 let outcome = cetera_check::history::Outcome::Refused("the connection is closed".to_owned());
                 self.core.after(0, SimEvent::Client { client: self.client, event: ClientEvent::Response(id, outcome) });

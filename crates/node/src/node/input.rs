@@ -18,6 +18,7 @@ impl Node {
     pub(super) fn take(&mut self, event: Event, effects: &mut Effects) -> Result<(), Fatal> {
         match event {
             Event::Propose(proposals) => self.proposals.arrive(proposals),
+            Event::Withdraw(tickets) => self.proposals.withdraw(tickets),
             Event::Change(change) => self.proposals.arrive_change(change),
             Event::Transfer { ticket, to } => self.begin_transfer(ticket, to, effects),
             Event::Read(tickets) => {

@@ -17,6 +17,7 @@ impl Node {
     /// Proposes the held requests that a leader can accept. The writes enter the log as one append or not at all.
     pub(super) fn propose(&mut self, effects: &mut Effects) {
         self.admit_proposals(effects);
+        self.proposals.drop_withdrawn();
         let is_ready = self.mode == Mode::Running && self.peers.history().is_decided();
         if !is_ready || self.as_leader.is_unconfirmed || !self.group.takes_proposals() || self.leader_is_gone() {
             return;

@@ -1,6 +1,6 @@
 //! Queues proposals until a leader can accept them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use cetera_proto::raftpb;
 
@@ -39,6 +39,13 @@ impl Held {
             self.forwarded_bytes += bytes;
             self.forwarded.push_back((deadline_ms, message));
         }
+    }
+
+    /// Removes the local requests that have these tickets.
+    pub(super) fn remove(&mut self, tickets: &BTreeSet<Ticket>) {
+        self.proposals.retain(|(_, proposal)| !tickets.contains(&proposal.ticket));
+        self.bytes = self.proposals.iter().map(|(_, proposal)| proposal.request.len()).sum();
+        self.changes.retain(|(_, change)| !tickets.contains(&change.ticket));
     }
 
     /// Empties the queues and returns the local tickets.

@@ -1,6 +1,6 @@
 //! What passes through a follower: proposals, reads; and what their callers are told.
 
-use cetera_node::event::{Event, Rejection, Reply};
+use cetera_node::event::{Event, Rejection, Reply, Ticket};
 use cetera_proto::etcdserverpb::InternalRaftRequest;
 
 use crate::harness::{Cluster, ELECTION_MS, REQUEST_TICKS, TICK_MS, put};
@@ -52,6 +52,26 @@ fn a_proposal_is_forwarded_once_a_leader_is_elected() {
         .collect();
     assert_eq!(revisions, [2, 3, 4], "in the order in which they came");
     assert_eq!(cluster.value(leader, "a").as_deref(), Some(&b"2"[..]));
+    cluster.assert_equal();
+}
+
+#[test]
+fn a_withdrawn_proposal_is_dropped_unless_it_has_been_sent() {
+    let mut cluster = Cluster::new(3);
+    let withdraw = |slot| Event::Withdraw(vec![Ticket { frontend: 0, slot }]);
+    let [_, held, _] = ["a", "held", "b"].map(|key| cluster.put(1, key, "v"));
+    cluster.step(1, vec![withdraw(held)]);
+    let leader = cluster.elect(None);
+    cluster.tick(2);
+
+    let arrived = cluster.proposal(put("arrived", "v", 0));
+    let slot = arrived.ticket.slot;
+    cluster.step(leader, vec![Event::Propose(vec![arrived]), withdraw(slot)]);
+    let sent = cluster.put(leader, "sent", "v");
+    cluster.step(leader, vec![withdraw(sent)]);
+    cluster.tick(2);
+    let exists = ["a", "held", "b", "arrived", "sent"].map(|key| cluster.value(leader, key).is_some());
+    assert_eq!(exists, [true, false, true, false, true]);
     cluster.assert_equal();
 }
 

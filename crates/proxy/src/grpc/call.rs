@@ -7,12 +7,12 @@ use cetera_etcd::{Client, Code};
 use cetera_proto::services::{Kind, MethodId, method};
 use http::Request;
 use hyper::body::Incoming;
-use tokio::time::Instant;
 
 use super::admission::Admission;
 use super::answers::{self, ResponseWriter};
 use super::caller::{Caller, Retry, Route};
-use super::message::{Body, Payload, Requests, answer, timeout};
+use super::deadline::Deadline;
+use super::message::{Body, Payload, Requests, answer};
 use super::relay::{Relay, Started};
 use super::{Proxy, namespace, renew, watch};
 
@@ -30,14 +30,13 @@ pub(super) async fn serve(
     };
     let (head, body) = request.into_parts();
     let (caller, mut requests) = (Caller::new(route, &head.headers), Requests::new(&head.headers, body));
-    let timeout = match timeout(&head.headers) {
-        Ok(timeout) => timeout,
+    let deadline = match Deadline::of(method, &head.headers) {
+        Ok(deadline) => deadline,
         Err(status) => return answer::<Payload>(Err(status)),
     };
     if method.id == MethodId::MemberList && proxy.members.is_advertised() {
         return answer(async { proxy.members.list(&caller, &requests.only().await?).await }.await);
     }
-    let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let relay = Relay {
         proxy,
         caller,
@@ -96,23 +95,8 @@ async fn server_stream(
 /// delete the shared key when it learns that its request was canceled.
 fn retry(method: MethodId) -> Retry {
     match method {
-        MethodId::Range
-        | MethodId::RangeStream
-        | MethodId::LeaseTimeToLive
-        | MethodId::LeaseLeases
-        | MethodId::MemberList
-        | MethodId::Status
-        | MethodId::Hash
-        | MethodId::HashKv
-        | MethodId::Authenticate
-        | MethodId::AuthStatus
-        | MethodId::UserGet
-        | MethodId::UserList
-        | MethodId::RoleGet
-        | MethodId::RoleList
-        | MethodId::Leader
-        | MethodId::Observe => Retry::Read,
         MethodId::Defragment | MethodId::Snapshot => Retry::Maintenance,
-        _ => Retry::Write,
+        _ if method.method().is_write() => Retry::Write,
+        _ => Retry::Read,
     }
 }

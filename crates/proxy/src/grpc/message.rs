@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cetera_etcd::Code;
@@ -141,13 +140,5 @@ pub(super) async fn end_of_unary(parts: &mut ResponseParts) -> Result<(), Status
     match parts.next_message().await? {
         None => Ok(()),
         Some(_) => Err(Status::new(Code::DataLoss, "the server sent two responses to a unary request")),
-    }
-}
-
-pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
-    let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
-    match cetera_net::grpc::timeout_ms(value.as_bytes()) {
-        Some(ms) => Ok(Some(Duration::from_millis(ms))),
-        None => Err(Status::new(Code::Internal, format!("malformed grpc-timeout: {value:?}"))),
     }
 }

@@ -13,11 +13,11 @@ use cetera_etcd::raw::{ResponseParts, RetryPolicy, Status};
 use cetera_etcd::{Client, Code};
 use cetera_proto::grpc::prefix;
 use cetera_proto::services::MethodId;
-use tokio::time::{Instant, timeout_at};
 
 use super::admission::{Admission, Charge};
 use super::answers::ResponseWriter;
 use super::caller::{Caller, Retry};
+use super::deadline::Deadline;
 use super::message::{Payload, end_of_unary};
 use super::pool::Member;
 use super::remeasure::Remeasured;
@@ -27,9 +27,8 @@ use super::{Proxy, namespace};
 const SMALL_BYTES: usize = 32 << 10;
 /// The largest Range response that is buffered to remove a namespace. Typical pages of a list are read only once.
 const BUFFERED_RANGE_BYTES: usize = 4 << 20;
-/// The error for a write whose response found no room. It must not invite a retry.
-const DROPPED: &str =
-    "grpc-proxy: the request was executed, but its response was dropped because too many large responses are in flight";
+/// Why the response to a write found no room.
+const CROWDED: &str = "too many large responses are in flight";
 
 pub(super) struct Relay {
     pub(super) proxy: Arc<Proxy>,
@@ -37,7 +36,7 @@ pub(super) struct Relay {
     pub(super) admission: Arc<Admission>,
     pub(super) method: MethodId,
     pub(super) retry: Retry,
-    pub(super) deadline: Option<Instant>,
+    pub(super) deadline: Deadline,
 }
 
 /// A unary response that is ready to be sent.
@@ -86,11 +85,11 @@ impl Relay {
                     }
                     (Outcome::Postponed, _) => reserved = Some(self.admission.admit().await?),
                     (Outcome::Rejected(status), _) if self.retry == Retry::Read => return Err(status),
-                    (Outcome::Rejected(_), _) => return Err(Status::new(Code::Unavailable, DROPPED)),
+                    (Outcome::Rejected(_), _) => return Err(dropped(CROWDED)),
                 }
             }
         };
-        self.until_deadline(attempts).await
+        self.deadline.limit(attempts).await.map_err(|status| self.deadline.report(status))
     }
 
     async fn attempt(&self, client: Client, request: &Payload, has_charge: bool) -> Result<Outcome, Status> {
@@ -130,7 +129,7 @@ impl Relay {
     /// Sends a large unary response.
     pub(super) async fn finish(&self, large: Box<Large>, answers: &ResponseWriter) -> Result<(), Status> {
         let Large { source, charge, member } = *large;
-        match source {
+        let sent = match source {
             Source::Unchanged(mut parts) => {
                 let relay = async {
                     copy(&mut parts, answers, &charge).await?;
@@ -142,9 +141,10 @@ impl Relay {
                 self.supervise(&member, range.send(&self.proxy.namespace, answers, &charge)).await
             }
             Source::Buffered(response, buffer) => {
-                self.until_deadline(send_buffered(response, answers, [&charge, &buffer])).await
+                self.deadline.limit(send_buffered(response, answers, [&charge, &buffer])).await
             }
-        }
+        };
+        sent.map_err(|status| if self.retry == Retry::Write { dropped(&status.message) } else { status })
     }
 
     /// Relays a server-streaming RPC that transfers bulk data.
@@ -153,8 +153,8 @@ impl Relay {
         let open = |client: Client| async move {
             self.with_deadline(&client).call_in_parts_raw(self.method, RetryPolicy::No, request).await
         };
-        let charge = self.until_deadline(self.admission.admit()).await?;
-        let (mut parts, member) = self.until_deadline(self.caller.call(self.retry, open)).await?;
+        let charge = self.deadline.limit(self.admission.admit()).await?;
+        let (mut parts, member) = self.deadline.limit(self.caller.call(self.retry, open)).await?;
         let relay = async {
             while let Some(len) = parts.remaining() {
                 if self.is_rewritten() {
@@ -180,19 +180,19 @@ impl Relay {
     }
 
     fn with_deadline(&self, client: &Client) -> Client {
-        client.with_timeout(self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())))
-    }
-
-    async fn until_deadline<T>(&self, work: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-        let Some(deadline) = self.deadline else { return work.await };
-        let late = |_| Status::new(Code::DeadlineExceeded, "context deadline exceeded");
-        timeout_at(deadline, work).await.map_err(late)?
+        client.with_timeout(self.deadline.remaining())
     }
 
     /// Runs a transfer that can no longer move to another member.
     async fn supervise(&self, member: &Member, relay: impl Future<Output = Result<(), Status>>) -> Result<(), Status> {
-        self.until_deadline(member.unless_stalled(self.retry.tolerance_once_started(), relay)).await
+        self.deadline.limit(member.unless_stalled(self.retry.tolerance_once_started(), relay)).await
     }
+}
+
+/// Returns the error for a write whose response cannot be delivered. No client resends a write after this code.
+fn dropped(cause: &str) -> Status {
+    let cause = cause.strip_prefix("grpc-proxy: ").unwrap_or(cause);
+    Status::new(Code::DataLoss, format!("grpc-proxy: the request was executed, but its response was dropped: {cause}"))
 }
 
 /// Reads the current message into memory.

@@ -136,7 +136,7 @@ async fn a_stalled_client_is_evicted_only_if_another_needs_its_memory() {
     // A read is repeated once there is room, whereas the response of a transaction waits.
     let stalled = stall(address, MethodId::Txn, &txn("ns/")).await;
     assert!(read(&other, MethodId::Range, &range("ns/")).await == complete);
-    assert_eq!(messages(stalled).await.err().map(|status| status.code), Some(Code::Unavailable));
+    assert_eq!(messages(stalled).await.err().map(|status| status.code), Some(Code::DataLoss));
     let stalled = stall(address, MethodId::RangeStream, &range("ns/")).await;
     assert!(read(&other, MethodId::Txn, &txn("ns/")).await[0].len() > 5_000_000);
     assert_eq!(messages(stalled).await.err().map(|status| status.code), Some(Code::Unavailable));
@@ -201,6 +201,7 @@ async fn a_dropped_response_to_a_write_says_that_it_was_executed() {
     let call = || other.call_in_parts_raw(MethodId::Txn, RetryPolicy::No, &request);
     let status = tokio::select! { first = call() => first, second = call() => second }.err().expect("no room");
     assert!(status.message.contains("was executed") && !status.message.contains("retry"), "{status:?}");
+    assert_eq!(status.code, Code::DataLoss, "some clients resend a write after other codes");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -90,6 +90,11 @@ impl<T: AsyncWrite + Unpin> Gathered<T> {
         self.0.borrow_mut().received.take()
     }
 
+    /// Returns the streams that the client has reset since the last call.
+    pub(crate) fn take_resets(&self) -> Vec<u32> {
+        self.0.borrow_mut().received.take_resets()
+    }
+
     pub(crate) fn take_has_read(&self) -> bool {
         std::mem::take(&mut self.0.borrow_mut().has_read)
     }

@@ -8,6 +8,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use cetera_proto::services::{Kind, Method, MethodId, ServiceId};
+use cetera_services::deadline;
+use cetera_services::status::response_lost;
 use cetera_services::transport::{CallId, Status};
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
@@ -245,17 +247,28 @@ impl Call {
     /// Drops queued output and ends the call immediately.
     pub(crate) fn abort(&mut self, status: Status) {
         self.queue.clear();
-        self.finish(status);
+        let is_executed = self.method.is_write() && matches!(self.sink, Sink::Http2 { stream: Some(_), .. });
+        self.finish(if is_executed { response_lost(&status.message) } else { status });
     }
 
-    /// Ends a call whose deadline has passed. A message that is cut short is followed by a reset instead of `status`,
-    /// because grpc-go reports trailers there as an unexpected EOF, and a reset as its own deadline.
-    pub(crate) fn expire(&mut self, status: Status) {
+    /// Ends a call whose deadline has passed. If that cuts a read's message short, a reset replaces the status, because
+    /// grpc-go reports trailers there as an unexpected EOF, and a reset as its own deadline.
+    pub(crate) fn expire(&mut self) {
+        let is_cut_short = self.is_mid_message || !self.queue.is_empty();
         match &mut self.sink {
-            Sink::Http2 { stream: Some(stream), .. } if self.is_mid_message || !self.queue.is_empty() => {
+            Sink::Http2 { stream: Some(stream), .. } if is_cut_short && !self.method.is_write() => {
                 stream.send_reset(Reason::CANCEL);
             }
-            _ => self.abort(status),
+            Sink::Http2 { .. } => self.abort(deadline::status(self.method)),
+            Sink::Local(_) => self.abort(deadline::exceeded()),
+        }
+    }
+
+    /// Ends a call that did not start. gRPC libraries repeat a refused stream on another connection, even for a write.
+    pub(crate) fn refuse(&mut self, status: Status) {
+        match &mut self.sink {
+            Sink::Http2 { respond, .. } => respond.send_reset(Reason::REFUSED_STREAM),
+            Sink::Local(_) => self.abort(status),
         }
     }
 

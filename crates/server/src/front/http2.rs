@@ -5,6 +5,7 @@
 mod companion;
 mod intake;
 mod pages;
+mod unary;
 
 use std::cell::Cell;
 use std::future::Future;
@@ -21,6 +22,7 @@ use cetera_net::http2::{
 };
 use cetera_net::timeout::within;
 use cetera_proto::services::{self, Kind, Method};
+use cetera_services::deadline;
 use cetera_services::status::{Code, other};
 use cetera_services::transport::{CallId, CallMetadata, PeerIdentity, Status};
 use h2::server::SendResponse;
@@ -31,13 +33,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::intake::Intake;
 use self::pages::Pages;
+use self::unary::UnaryCalls;
+use super::Frontend;
 use super::buffered::{Buffered, Gathered, buffered};
 use super::call::{CONNECTION_SHARE_BYTES, Call, reject, request_bytes};
 use super::http1::{ClientInfo, HttpService, Serving};
 use super::ledger::{Account, CALL_BYTES, Payload, Purpose};
 use super::message::{Assembler, is_grpc, timeout_ms};
 use super::pings::{GOAWAY, Guard, Load};
-use super::{Frontend, deadline_passed};
 use crate::metrics::process::MEMORY;
 
 /// Locally reset streams that `h2` remembers.
@@ -89,7 +92,8 @@ pub(crate) async fn serve(
     let mut guard = None;
     let mut stopping = false;
     let mut intake = Intake::new(&account);
-    let mut turn = |cx: &mut Context<'_>, streams: &mut usize| {
+    let mut unary = UnaryCalls::new(&frontend);
+    let mut turn = |cx: &mut Context<'_>, streams: &mut usize, unary: &mut UnaryCalls| {
         guard.get_or_insert_with(|| {
             account.wake_on_eviction(cx.waker());
             frontend.register_connection(cx.waker())
@@ -110,7 +114,9 @@ pub(crate) async fn serve(
             let Ok((request, respond)) = accepted else { return Poll::Ready(()) };
             *streams += 1;
             match serves_grpc.then(|| read_head(&request)) {
-                Some(Ok(head)) => accept(&frontend, (&load, &account), &peer, head, request.into_body(), respond, cx),
+                Some(Ok(head)) => {
+                    accept(&frontend, (&load, &account, unary), &peer, head, request.into_body(), respond, cx);
+                }
                 Some(Err((http, status))) if serving == Serving::Grpc || is_meant_as_grpc(&request) => {
                     reject(respond, http, &status);
                 }
@@ -125,7 +131,8 @@ pub(crate) async fn serve(
     std::future::poll_fn(|cx| {
         gathered.begin_turn();
         let mut streams = 0;
-        let mut ended = turn(cx, &mut streams);
+        let mut ended = turn(cx, &mut streams, &mut unary);
+        gathered.take_resets().into_iter().for_each(|stream| unary.reset(stream));
         let pinged = gathered.take_pings();
         let sent_frames = gathered.take_sent_frames();
         pings.sent(sent_frames);
@@ -205,14 +212,14 @@ async fn keepalive<T: AsyncWrite + Unpin>(
 struct Head {
     method: &'static Method,
     metadata: CallMetadata,
-    /// On the monotonic clock. 0 means already expired and `u64::MAX` no deadline.
-    deadline_ms: u64,
+    /// 0 means already expired.
+    timeout_ms: Option<u64>,
     encoding: Option<Box<str>>,
 }
 
 fn accept(
     frontend: &Rc<Frontend>,
-    (load, account): (&Rc<Load>, &Rc<Account>),
+    (load, account, unary): (&Rc<Load>, &Rc<Account>, &mut UnaryCalls),
     peer: &Arc<PeerIdentity>,
     mut head: Head,
     mut body: RecvStream,
@@ -222,9 +229,9 @@ fn accept(
     head.metadata.peer = Some(Arc::clone(peer));
     let method = head.method;
     let mut assembler = Assembler::new(frontend.max_message_bytes, head.encoding);
-    if head.deadline_ms == 0 {
+    if head.timeout_ms == Some(0) {
         // The deadline has already passed, so do not start the call (G-11).
-        return refuse(frontend, method, respond, &deadline_passed());
+        return refuse(frontend, method, respond, &deadline::exceeded());
     }
     // Fast path: a unary request usually arrives together with its headers.
     let mut first = None;
@@ -250,7 +257,12 @@ fn accept(
         companion::drain_request(account, body);
         return refuse(frontend, method, respond, &frontend.memory.exhausted());
     }
-    let mut call = Call::http2(method, respond, head.deadline_ms, load, account);
+    let (due_ms, ends_at_ms) = head.timeout_ms.map_or((u64::MAX, u64::MAX), |timeout_ms| {
+        let now_ms = clock::now_ms();
+        (now_ms.saturating_add(timeout_ms), deadline::ends_at_ms(method, now_ms, timeout_ms))
+    });
+    let stream = respond.stream_id().as_u32();
+    let mut call = Call::http2(method, respond, ends_at_ms, load, account);
     call.keep(metadata_bytes);
     let is_whole = end && failed.is_none() && early.is_empty() && first.is_some() && assembler.is_between_messages();
     call.has_companion = !is_whole || method.is_open_ended();
@@ -258,6 +270,8 @@ fn accept(
         let call = frontend.open(call, head.metadata, first);
         if method.is_open_ended() {
             companion::spawn(frontend, account, call, None, assembler);
+        } else {
+            unary.add(stream, call, due_ms);
         }
         return;
     }
@@ -304,29 +318,31 @@ pub(super) fn spawn_companion(frontend: &Rc<Frontend>, call: CallId, account: &R
 
 fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)> {
     let mut metadata = CallMetadata::default();
-    let mut deadline_ms = u64::MAX;
+    let mut timeout = None;
     let mut encoding = None;
+    let mut authorization = None;
     let mut content_type: &[u8] = b"";
     for (name, value) in request.headers() {
         let copy = || Some(Bytes::copy_from_slice(value.as_bytes()));
         match name.as_str() {
-            "content-type" => content_type = value.as_bytes(),
+            "content-type" if !is_grpc(content_type) => content_type = value.as_bytes(),
             "grpc-timeout" => match timeout_ms(value.as_bytes()) {
-                Some(0) => deadline_ms = 0,
-                Some(ms) => deadline_ms = clock::now_ms().saturating_add(ms),
+                Some(ms) => timeout = Some(ms),
                 None => {
                     let text = format!("malformed grpc-timeout: {value:?}");
                     return Err((StatusCode::BAD_REQUEST, other(Code::Internal, text)));
                 }
             },
             "grpc-encoding" => encoding = value.to_str().ok().map(Box::from),
-            "hasleader" => metadata.has_leader = copy(),
-            "client-api-version" => metadata.client_api_version = copy(),
-            "token" => metadata.token = copy(),
-            "authorization" if metadata.token.is_none() => metadata.token = copy(),
+            // etcd reads the first value of repeated metadata.
+            "hasleader" if metadata.has_leader.is_none() => metadata.has_leader = copy(),
+            "client-api-version" if metadata.client_api_version.is_none() => metadata.client_api_version = copy(),
+            "token" if metadata.token.is_none() => metadata.token = copy(),
+            "authorization" if authorization.is_none() => authorization = copy(),
             _ => {}
         }
     }
+    metadata.token = metadata.token.or(authorization);
     if !is_grpc(content_type) {
         let text = format!("invalid gRPC request content-type {:?}", String::from_utf8_lossy(content_type));
         return Err((StatusCode::UNSUPPORTED_MEDIA_TYPE, other(Code::InvalidArgument, text)));
@@ -338,7 +354,7 @@ fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)
     }
     let path = request.uri().path();
     match services::method(path) {
-        Some(method) => Ok(Head { method, metadata, deadline_ms, encoding }),
+        Some(method) => Ok(Head { method, metadata, timeout_ms: timeout, encoding }),
         None => Err((StatusCode::OK, other(Code::Unimplemented, unknown_method_message(path)))),
     }
 }

@@ -15,13 +15,14 @@ const HEADER_BYTES: usize = 9;
 const PREFACE_BYTES: usize = 24;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
 const PING: u8 = 6;
 const ACK: u8 = 1;
 
 /// A GOAWAY frame with ENHANCE_YOUR_CALM. gRPC clients recognize the text and ping less often.
 pub(crate) const GOAWAY: &[u8] = b"\x00\x00\x16\x07\x00\x00\x00\x00\x00\x7f\xff\xff\xff\x00\x00\x00\x0btoo_many_pings";
 
-/// Counts matching frames in one direction of a connection.
+/// Counts matching frames in one direction of a connection, and lists the streams that a client resets.
 #[derive(Debug)]
 pub(crate) struct Scanner {
     counts: fn(kind: u8, flags: u8) -> bool,
@@ -31,18 +32,27 @@ pub(crate) struct Scanner {
     /// Bytes of `header` received so far.
     filled: usize,
     found: u32,
+    /// `None` for the server's frames.
+    resets: Option<Vec<u32>>,
 }
 
 impl Scanner {
     pub(crate) fn for_client() -> Self {
         let counts = |kind, flags| kind == PING && flags & ACK == 0;
-        Scanner { counts, skip: PREFACE_BYTES, header: [0; HEADER_BYTES], filled: 0, found: 0 }
+        Scanner {
+            counts,
+            skip: PREFACE_BYTES,
+            header: [0; HEADER_BYTES],
+            filled: 0,
+            found: 0,
+            resets: Some(Vec::new()),
+        }
     }
 
     /// Counts DATA and HEADERS frames. A client that estimates bandwidth may send a ping for each.
     pub(crate) fn for_server() -> Self {
         let counts = |kind, _| kind == DATA || kind == HEADERS;
-        Scanner { counts, skip: 0, header: [0; HEADER_BYTES], filled: 0, found: 0 }
+        Scanner { counts, skip: 0, header: [0; HEADER_BYTES], filled: 0, found: 0, resets: None }
     }
 
     pub(crate) fn scan(&mut self, mut bytes: &[u8]) {
@@ -53,7 +63,7 @@ impl Scanner {
             if bytes.is_empty() {
                 return;
             }
-            let [a, b, c, kind, flags, ..] = if self.filled == 0
+            let [a, b, c, kind, flags, stream @ ..] = if self.filled == 0
                 && let Some((header, rest)) = bytes.split_first_chunk::<HEADER_BYTES>()
             {
                 bytes = rest;
@@ -71,7 +81,15 @@ impl Scanner {
             };
             self.skip = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
             self.found += u32::from((self.counts)(kind, flags));
+            if let (RST_STREAM, Some(resets)) = (kind, &mut self.resets) {
+                // The highest bit is reserved.
+                resets.push(u32::from_be_bytes(stream) & (u32::MAX >> 1));
+            }
         }
+    }
+
+    pub(crate) fn take_resets(&mut self) -> Vec<u32> {
+        self.resets.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     pub(crate) fn take(&mut self) -> u32 {

@@ -3,6 +3,7 @@
 mod hostile;
 mod memory;
 mod pages;
+mod resends;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -27,7 +28,7 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 /// Put and Watch echo. RangeStream sends the number of chunks in its request byte, within its budget. Status never
 /// responds. Compact returns the number of canceled calls once there is one. LeaseLeases returns 100 KiB.
-/// DeleteRange returns 100 KiB in two parts, of which the first is only the prefix.
+/// DeleteRange and Hash return 100 KiB in two parts, of which the first is only the prefix. MemberUpdate is refused.
 #[derive(Default)]
 struct Playback {
     methods: HashMap<CallId, MethodId>,
@@ -89,7 +90,10 @@ impl Services for Playback {
                         out.push(Outbound::Message { call, slices: vec![vec![0; 100 << 10].into()] });
                         out.push(ok(call));
                     }
-                    MethodId::DeleteRange => {
+                    MethodId::MemberUpdate => {
+                        out.push(Outbound::Refused { call, status: other(Code::Unavailable, "removed") });
+                    }
+                    MethodId::DeleteRange | MethodId::Hash => {
                         out.push(Outbound::Part { call, data: prefix(100 << 10).to_vec().into(), is_last: false });
                     }
                     MethodId::Compact => self.compacts.push(call),
@@ -108,7 +112,7 @@ impl Services for Playback {
                     self.chunks.remove(&call);
                     self.cancelled += 1;
                 }
-                Inbound::Drained { call } if self.methods[&call] == MethodId::DeleteRange => {
+                Inbound::Drained { call } if matches!(self.methods[&call], MethodId::DeleteRange | MethodId::Hash) => {
                     out.push(Outbound::Part { call, data: vec![0; 100 << 10].into(), is_last: true });
                     out.push(ok(call));
                 }
@@ -487,7 +491,7 @@ fn services_are_notified_of_every_kind_of_disconnect() {
         let (_, body) = response.await.expect("a response").into_parts();
         drop((body, stream));
         cancelled(&mut sender, 2).await;
-        // The sweep finds a pending unary call.
+        // A reset of a pending unary call.
         let (response, mut stream) = call(&mut sender, STATUS, &[]);
         stream.send_data(framed(b"x"), true).expect("open");
         tokio::task::yield_now().await;

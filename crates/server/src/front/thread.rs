@@ -173,11 +173,9 @@ impl Frontends {
     /// Ends streams, waits up to `grace` for unary calls, then stops (G-16).
     pub fn stop(self, grace: Duration) {
         let threads = self.pool.close();
-        let put =
-            |stop: Stop| self.pool.inboxes.iter().for_each(|inbox| inbox.put(|waiting| waiting.stop = Some(stop)));
-        put(Stop::Graceful);
+        self.pool.stop(Stop::Graceful);
         if self.running.recv_timeout(grace) == Err(RecvTimeoutError::Timeout) {
-            put(Stop::Hard);
+            self.pool.stop(Stop::Hard);
         }
         for thread in threads {
             let _ = thread.join();
@@ -355,6 +353,10 @@ impl Pump {
     fn deliver(&mut self) {
         if !self.out.is_empty() {
             self.connections.frontend.deliver(&mut self.out, &mut *self.services);
+        }
+        // Clients must not wait until the member's own thread notices the removal.
+        if self.connections.frontend.is_removed.take() && self.stop.is_none() {
+            self.pool.stop(Stop::Graceful);
         }
     }
 

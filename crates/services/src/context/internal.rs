@@ -108,7 +108,7 @@ impl<N: NodeAccess> Context<N> {
                 }
                 Outbound::Part { .. } => unreachable!("internal RPCs receive whole messages"),
                 Outbound::Rejected { .. } => {}
-                Outbound::Finish { status, .. } => {
+                Outbound::Finish { status, .. } | Outbound::Refused { status, .. } => {
                     self.internal.owners.remove(&call);
                     outputs.push((owner, call, CallOutput::End(status)));
                 }

@@ -16,7 +16,7 @@ use crate::caller::ClientId;
 use crate::context::Context;
 use crate::context::internal::FIRST_INTERNAL_CALL;
 use crate::limits;
-use crate::status::{Code, Error, other};
+use crate::status::{Code, Error, is_too_long, other, response_lost};
 use crate::transport::{CallId, Status};
 
 /// The memory for a sort while the budget has no room for more. One sort per thread always gets all that it asks for.
@@ -120,6 +120,12 @@ impl Response {
         can_follow
     }
 
+    /// Returns the error for a client whose response could not be produced.
+    pub(super) fn failure(&self, cause: Status) -> Status {
+        // etcd also reports an oversized response after it has applied the write.
+        if self.is_write && !is_too_long(&cause) { response_lost(&cause.message) } else { cause }
+    }
+
     /// Returns the error with which the response must be ended, if any.
     pub(super) fn expiry<N: NodeAccess>(&self, cx: &Context<N>, now_ms: u64) -> Option<Status> {
         // A range stream that is waiting between chunks fails, as it does in etcd (KV-12).
@@ -142,10 +148,7 @@ impl Response {
         };
         is_expired.then(|| {
             if self.is_write {
-                other(
-                    Code::ResourceExhausted,
-                    "etcdserver: the request was applied, but its response was not read in time",
-                )
+                other(Code::DataLoss, "etcdserver: the request was applied, but its response was not read in time")
             } else if is_compacted_stream {
                 Error::Compacted.into()
             } else if is_low && self.detached_ms.is_none() {

@@ -107,7 +107,7 @@ fn a_stalled_client_loses_its_response_after_a_compaction() {
     harness.pass_time(20_000);
     assert_eq!(codes(&harness), [None, None]);
     harness.pass_time(10_000);
-    assert_eq!(codes(&harness), [Some(14), Some(8)], "only the read may be retried");
+    assert_eq!(codes(&harness), [Some(14), Some(15)], "only the read may be retried");
     assert_eq!(harness.node.memory().used(Category::Responses), 0);
 }
 

@@ -33,6 +33,7 @@ fn sizes(bug: Bug) -> &'static [usize] {
         | Bug::ReadWithoutRound
         | Bug::ReadJoinsRound
         | Bug::ProposalSentAgain
+        | Bug::EarlyDeadline
         | Bug::RequestIdsCollide
         | Bug::ReplayUsesCurrentFlags
         | Bug::UncommittedApplied

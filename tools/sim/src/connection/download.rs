@@ -37,7 +37,7 @@ impl Connections {
         let call = connection.next_call;
         connection.next_call += 1;
         self.download = Some(Download { conn, call, file: Vec::new(), ended: None });
-        (call, Packet::Open { method: MethodId::Snapshot, body: Bytes::new(), half_close: true, token: None })
+        (call, Packet::open(MethodId::Snapshot, Bytes::new()))
     }
 
     /// Returns the file or the error once the download has ended.

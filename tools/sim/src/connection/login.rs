@@ -41,16 +41,15 @@ impl Connections {
                 connection.login = Login::InFlight { call: number, token: None, waiting: vec![(call, packet)] };
                 let name = &self.users[connection.client];
                 let request = pb::AuthenticateRequest { name: name.clone(), password: name.clone() };
-                let (method, body) = (MethodId::Authenticate, request.encode_to_vec().into());
-                Some((number, Packet::Open { method, body, half_close: true, token: None }))
+                Some((number, Packet::open(MethodId::Authenticate, request.encode_to_vec().into())))
             }
             Login::InFlight { waiting, .. } => {
                 waiting.push((call, packet));
                 None
             }
             Login::Done(token) => Some(match packet {
-                Packet::Open { method, body, half_close, .. } => {
-                    (call, Packet::Open { method, body, half_close, token: token.clone() })
+                Packet::Open { method, body, half_close, timeout_ms, .. } => {
+                    (call, Packet::Open { method, body, half_close, token: token.clone(), timeout_ms })
                 }
                 packet => (call, packet),
             }),

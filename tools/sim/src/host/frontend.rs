@@ -9,7 +9,7 @@ use cetera_proto::services::MethodId;
 use cetera_services::hub::HubOptions;
 use cetera_services::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, PREFIX_BYTES, Services, prefix};
 use cetera_services::watch::WatchService;
-use cetera_services::{RpcServices, Settings};
+use cetera_services::{RpcServices, Settings, deadline};
 
 use super::Host;
 use super::access::Access;
@@ -38,7 +38,10 @@ pub(super) struct Frontend {
 struct Served {
     conn: Conn,
     call: u64,
+    method: MethodId,
     stream: bool,
+    /// When the call times out, on the member's clock.
+    ends_at_ms: u64,
     /// Bytes in flight to the client.
     unsent: usize,
     full: bool,
@@ -87,16 +90,21 @@ impl Host {
     }
 
     pub(super) fn frontend_packet(&mut self, conn: Conn, call: u64, packet: Packet, core: &mut Core) {
+        let now_ms = self.now_ms(core);
         let Some(process) = &mut self.process else { return };
         let number = frontend_of(conn, process.frontends.len());
         let frontend = &mut process.frontends[usize::from(number)];
         match packet {
-            Packet::Open { method, body, half_close, token } => {
+            Packet::Open { method, body, half_close, token, timeout_ms } => {
                 core.trace.note(core.now_us, Kind::Up, conn.0, call, digest(&body));
                 let id = CallId(frontend.next_call);
                 frontend.next_call += 1;
                 let stream = method == MethodId::Watch;
-                frontend.calls.insert(id, Served { conn, call, stream, unsent: 0, full: false, partial: Vec::new() });
+                let ends_at_ms = timeout_ms.map_or(u64::MAX, |ms| deadline::ends_at_ms(method.method(), now_ms, ms));
+                let partial = Vec::new();
+                frontend
+                    .calls
+                    .insert(id, Served { conn, call, method, stream, ends_at_ms, unsent: 0, full: false, partial });
                 frontend.by_connection.insert((conn, call), id);
                 let metadata = CallMetadata { token, ..CallMetadata::default() };
                 frontend.inbound.push(Inbound::Open { call: id, method: method.method(), metadata });
@@ -158,8 +166,17 @@ impl Host {
         let Some(process) = &mut self.process else { return };
         let mut out = Vec::new();
         process.access.set_now_ms(now_ms);
-        process.frontends[usize::from(number)].services.tick(now_ms, &mut out);
+        let frontend = &mut process.frontends[usize::from(number)];
+        for (id, served) in frontend.calls.iter().filter(|(_, served)| served.ends_at_ms <= now_ms) {
+            out.push(Outbound::Finish { call: *id, status: deadline::status(served.method.method()) });
+            frontend.inbound.push(Inbound::Cancel { call: *id });
+        }
+        let has_expired = !out.is_empty();
+        frontend.services.tick(now_ms, &mut out);
         self.frontend_output(number, out, core);
+        if has_expired {
+            self.wake_frontend(number, core);
+        }
     }
 
     /// Passes all pending input through the services.
@@ -203,7 +220,7 @@ impl Host {
                 }
                 Outbound::Part { call, data, is_last } => self.frontend_part(number, call, &data, is_last, core),
                 Outbound::Rejected { .. } => {}
-                Outbound::Finish { call, status } => {
+                Outbound::Finish { call, status } | Outbound::Refused { call, status } => {
                     let Some(process) = &mut self.process else { return };
                     let frontend = &mut process.frontends[usize::from(number)];
                     let Some(served) = frontend.calls.remove(&call) else { continue };

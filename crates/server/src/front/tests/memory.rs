@@ -22,7 +22,10 @@ async fn connect_stalled(address: SocketAddr) -> (SendRequest<Bytes>, tokio::tas
     connect_with_window(address, 0).await
 }
 
-async fn connect_with_window(address: SocketAddr, bytes: u32) -> (SendRequest<Bytes>, tokio::task::AbortHandle) {
+pub(super) async fn connect_with_window(
+    address: SocketAddr,
+    bytes: u32,
+) -> (SendRequest<Bytes>, tokio::task::AbortHandle) {
     let stream = tokio::net::TcpStream::connect(address).await.expect("connects");
     let handshake =
         h2::client::Builder::new().initial_window_size(bytes).initial_connection_window_size(1 << 30).handshake(stream);
@@ -134,12 +137,12 @@ fn unread_last_parts_block_further_calls() {
 }
 
 #[test]
-fn a_deadline_in_mid_message_resets_the_stream() {
+fn a_deadline_in_the_middle_of_a_read_resets_the_stream() {
     let server = start(1);
     client(async {
         // The window is too small for the first part, so the message never completes.
         let (mut sender, connection) = connect_with_window(server.address, 1).await;
-        let (response, mut stream) = call(&mut sender, "/etcdserverpb.KV/DeleteRange", &[("grpc-timeout", "500m")]);
+        let (response, mut stream) = call(&mut sender, "/etcdserverpb.Maintenance/Hash", &[("grpc-timeout", "500m")]);
         stream.send_data(framed(b""), true).expect("open");
         let reset = std::future::poll_fn(|cx| stream.poll_reset(cx)).await;
         assert_eq!(reset.expect("a reset"), Reason::CANCEL);

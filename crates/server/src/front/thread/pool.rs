@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 
 use cetera_log as log;
 
-use super::Inbox;
+use super::{Inbox, Stop};
 use crate::front::listen::NewConnection;
 
 /// Starts the thread with this number.
@@ -61,6 +61,11 @@ impl Pool {
         }
         let shares = state.threads.iter().map(|(_, share)| share).enumerate();
         shares.min_by_key(|(_, share)| Arc::strong_count(share)).map(|(number, share)| (number, Arc::clone(share)))
+    }
+
+    /// Tells every thread to stop.
+    pub(super) fn stop(&self, stop: Stop) {
+        self.inboxes.iter().for_each(|inbox| inbox.put(|waiting| waiting.stop = waiting.stop.max(Some(stop))));
     }
 
     /// Returns the threads. Later connections are dropped.
