@@ -195,8 +195,8 @@ impl Proxy {
         request: Request<Incoming>,
         serving: Serving,
     ) -> Response<Body> {
-        let kind = request.headers().get("content-type").map(|kind| kind.as_bytes()).unwrap_or_default();
-        if serving == Serving::Pages || !kind.starts_with(b"application/grpc") {
+        let kinds = request.headers().get_all("content-type");
+        if serving == Serving::Pages || !kinds.iter().any(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
             return self.pages.answer(request.uri().path()).await;
         }
         COUNTS.calls.fetch_add(1, Ordering::Relaxed);

@@ -1,7 +1,8 @@
 //! Finds the header blocks in the bytes that a client sends, and replaces those that `h2` would reject although etcd
 //! accepts them.
 //!
-//! Other frames, and blocks that need no correction, stay in the reader's buffer. HTTP/1 passes through unchanged.
+//! Empty DATA frames are dropped, because `h2` closes a connection that sends many. Other frames, and blocks that need
+//! no correction, stay in the reader's buffer. HTTP/1 passes through unchanged.
 
 use std::io;
 use std::pin::Pin;
@@ -17,6 +18,7 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEADER_BYTES: usize = 9;
 /// The largest frame payload that `h2` accepts.
 const FRAME_BYTES_MAX: usize = 16 << 10;
+const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 0x01;
@@ -44,7 +46,7 @@ pub struct Normalizer {
 
 #[derive(Debug)]
 struct Block {
-    stream: [u8; 4],
+    stream: u32,
     ends_stream: bool,
     fields: Vec<u8>,
 }
@@ -134,8 +136,11 @@ impl Normalizer {
     fn try_frame(&mut self, frame: &[u8], out: &mut Vec<u8>) -> Result<bool, Malformed> {
         let (header, payload) = frame.split_first_chunk::<HEADER_BYTES>().expect("the frame has its header");
         let [_, _, _, kind, flags, stream @ ..] = *header;
+        // The highest bit is reserved.
+        let stream = u32::from_be_bytes(stream) & (u32::MAX >> 1);
         let is_last = flags & END_HEADERS != 0;
         let mut block = match self.open.take() {
+            None if kind == DATA && payload_bytes(header) == 0 && flags & END_STREAM == 0 => return Ok(false),
             None if !is_block_frame(header) => {
                 self.skip = payload_bytes(header) as u64;
                 return Ok(true);
@@ -178,7 +183,7 @@ impl Block {
             (payload, rest) = rest.split_at(rest.len().min(FRAME_BYTES_MAX));
             out.extend_from_slice(&(payload.len() as u32).to_be_bytes()[1..]);
             out.extend_from_slice(&[kind, if rest.is_empty() { flags | END_HEADERS } else { flags }]);
-            out.extend_from_slice(&self.stream);
+            out.extend_from_slice(&self.stream.to_be_bytes());
             out.extend_from_slice(payload);
             (kind, flags) = (CONTINUATION, 0);
         }

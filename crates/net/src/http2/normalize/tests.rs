@@ -141,6 +141,15 @@ async fn padding_and_priority_are_skipped() {
     assert_eq!(served(&input).await, (vec!["invalid".to_owned()], false));
 }
 
+#[tokio::test]
+async fn empty_data_frames_are_dropped_unless_they_end_a_stream() {
+    let start = [PREFACE, SETTINGS, &frame(HEADERS, END_HEADERS, 1, &[START, b"\x01\x01a"].concat())].concat();
+    let end = frame(DATA, END_STREAM, 1, b"");
+    let input = [&start[..], &frame(DATA, 0, 1, b"").repeat(500), &end].concat();
+    assert_eq!(normalize(&input, 100), [start, end].concat());
+    assert_eq!(served(&input).await, (vec!["a".to_owned()], false));
+}
+
 /// The client inserts and refers to random entries, so that the table is full when the first correction is made.
 #[tokio::test]
 async fn references_to_the_table_survive_a_correction() {
@@ -188,7 +197,7 @@ async fn a_block_larger_than_a_frame_is_split_again() {
 fn valid_requests_and_http1_are_unchanged() {
     let block = |authority| [START, b"\x41", &text(authority), b"\x40\x02te\x08trailers"].concat();
     let mut http2 = connection(&["127.0.0.1:2379", "[::1]:2379", "etcd-0.etcd.svc"].map(block), FRAME_BYTES_MAX);
-    http2.extend(frame(0, 0, 1, &frame(HEADERS, END_HEADERS, 3, b"\x81")));
+    http2.extend(frame(DATA, 0, 1, &frame(HEADERS, END_HEADERS, 3, b"\x81")));
     let http1 = [b"POST / HTTP/1.1\r\nhost: a\r\n\r\n", &frame(HEADERS, END_HEADERS, 1, b"\x81")[..]].concat();
     for input in [http2, http1] {
         for size in [1, 7, 1_000] {
