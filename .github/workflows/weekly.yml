@@ -11,7 +11,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 150
     # The package test installs the server in Debian 12, so it must not link to a newer glibc. The tests mount file
     # systems, which needs privileges.
     container:
@@ -24,6 +24,7 @@ jobs:
           # The install test has cargo fetch this repository.
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
+      - run: rustup component add clippy rustfmt
       # Installs SeaweedFS and Kubernetes.
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -31,4 +32,6 @@ jobs:
           init-shell: none
           generate-run-shell: false
       # The kubelet step needs cgroup v1, which hosted runners lack.
-      - run: ./scripts/test --weekly etcd-3.6 s3 compat install kubernetes apiserver console-schema package image dashboard
+      - run: >-
+          ./scripts/test --weekly etcd-3.6 s3 compat libraries install kubernetes apiserver console-schema package image
+          dashboard

@@ -68,6 +68,7 @@ fn all() -> Result {
     // These steps run one at a time: each saturates two cores, and a starved client loses its leases.
     let go_tests = shell::root().join("conformance/go");
     shell::run(Command::new("go").args(["test", "-count=1", "./..."]).current_dir(go_tests).env("CETERA", &server))?;
+    shell::run(weekly::conformance("libraries/run").arg(&server).arg("grpcio/failover"))?;
     surface::command(&[])?;
     tutorial::programs(&server)?;
     tutorial::programs(&format!("{etcd}/etcd"))?;
@@ -78,8 +79,9 @@ fn all() -> Result {
     CHAOS.iter().try_for_each(|args| chaos(args))?;
     join(simulator)?;
     say(&format!(
-        "Passed: lints, Rust, etcd 3.7, Go, browser and runbook tests, a subset of etcd's suites, and short simulator \
-         and fault runs. Not run: ./scripts/test --weekly ({}) and the manual tests in docs/internals/testing.md.\n",
+        "Passed: lints, Rust, etcd 3.7, Go, grpcio, browser and runbook tests, a subset of etcd's suites, and short \
+         simulator and fault runs. Not run: ./scripts/test --weekly ({}) and the manual tests in \
+         docs/internals/testing.md.\n",
         weekly::names().join(", ")
     ));
     Ok(())

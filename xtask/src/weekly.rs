@@ -26,10 +26,11 @@ pub(crate) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypt
 /// A step's name, the Debian packages that it needs, and its tests.
 type Step = (&'static str, &'static [&'static str], fn() -> Result);
 
-const STEPS: [Step; 11] = [
+const STEPS: [Step; 12] = [
     ("etcd-3.6", &["curl", "openssl"], old_etcd),
     ("s3", &[], s3),
     ("compat", &[], || compat::run(&["--server".to_owned(), shell::server()?])),
+    ("libraries", &[], || shell::run(conformance("libraries/run").arg(shell::server()?))),
     ("install", &["git"], || shell::run(&mut script("tests/install"))),
     ("kubernetes", &["curl", "openssl"], kubernetes),
     ("apiserver", &[], || shell::run(conformance("apiserver/run").arg(shell::server()?))),
@@ -115,7 +116,8 @@ fn dashboard() -> Result {
     shell::run(conformance("programs/dashboard").arg(shell::server()?).env("PATH", path))
 }
 
-fn conformance(script: &str) -> Command {
+/// Returns the command for a file in `conformance/`.
+pub(crate) fn conformance(script: &str) -> Command {
     Command::new(shell::root().join("conformance").join(script))
 }
 
