@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 const OPTIONS_HINT: &str =
     "Use \"etcdctl options\" for a list of global command-line options (applies to all commands).\n";
 
+/// Ends the help text of a flag that etcd's tools lack.
+const EXTENSION: &str = "(Cetera only)";
+
 pub(super) fn help(path: &[&'static Command]) -> String {
     if path[0].is_terse {
         return usage(path);
@@ -16,12 +19,20 @@ pub(super) fn help(path: &[&'static Command]) -> String {
     format!("{}\n\n{}{hint}", about.trim_end(), usage(path))
 }
 
-/// Formats the usage, which is also shown after an error.
 pub(super) fn usage(path: &[&'static Command]) -> String {
+    usage_with(path, |_| true)
+}
+
+/// Formats the usage that follows an error. Under the name of one of etcd's tools, it lists only that tool's flags.
+pub(super) fn usage_after_error(path: &[&'static Command]) -> String {
+    usage_with(path, |flag| !(crate::warning::is_silent() && flag.usage.ends_with(EXTENSION)))
+}
+
+fn usage_with(path: &[&'static Command], is_listed: fn(&&Flag) -> bool) -> String {
     let command = path[path.len() - 1];
     let parents: String = path[..path.len() - 1].iter().map(|c| format!("{} ", c.name())).collect();
     let full_name = format!("{parents}{}", command.name());
-    let own_flags: Vec<&Flag> = command.flags.iter().chain(listed_persistent(command)).collect();
+    let own_flags: Vec<&Flag> = command.flags.iter().filter(is_listed).chain(listed_persistent(command)).collect();
     let help_for = (path.len() > 1 || command.is_terse).then(|| command.name());
     let has_flags = help_for.is_some() || !own_flags.is_empty();
     let inherited: Vec<&Flag> = path[..path.len() - 1].iter().flat_map(|c| listed_persistent(c)).collect();

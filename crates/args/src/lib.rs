@@ -143,7 +143,7 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     }
     let invocation = match Invocation::parse(&path, rest) {
         Ok(invocation) => invocation,
-        Err(error) => return fail(root, &error, &format!("{}\n", help::usage(&path))),
+        Err(error) => return fail(root, &error, &format!("{}\n", help::usage_after_error(&path))),
     };
     // The arguments may contain a password, so these warnings do not repeat them all.
     if !invocation.args.is_empty() && !root.is_terse {
@@ -179,7 +179,7 @@ pub fn print(bytes: &[u8]) -> Result<(), Exit> {
 
 /// Prints a usage error and the command's usage, and fails.
 pub fn misused(invocation: &Invocation, error: &str) -> Result<(), Exit> {
-    fail(invocation.path[0], error, &format!("{}\n", help::usage(&invocation.path)))
+    fail(invocation.path[0], error, &format!("{}\n", help::usage_after_error(&invocation.path)))
 }
 
 fn fail(root: &Command, error: &str, usage: &str) -> Result<(), Exit> {

@@ -16,14 +16,18 @@ pub fn silence_warnings() {
     IS_SILENT.store(true, Ordering::Relaxed);
 }
 
+pub(crate) fn is_silent() -> bool {
+    IS_SILENT.load(Ordering::Relaxed)
+}
+
 /// Prints a warning on stderr.
 pub fn warn(text: impl Display) {
-    if !IS_SILENT.load(Ordering::Relaxed) {
+    if !is_silent() {
         warn_always(text);
     }
 }
 
-/// Prints a warning that cannot be silenced, for commands that etcd's tools do not have.
+/// Prints a warning that cannot be silenced, for a command that etcd's tools lack or a failure that they miss.
 pub fn warn_always(text: impl Display) {
     let _ = writeln!(std::io::stderr(), "Warning: {text}");
 }
