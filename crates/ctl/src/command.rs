@@ -16,6 +16,7 @@ mod export;
 mod get;
 mod help;
 mod history;
+mod holder;
 mod import;
 mod lease;
 mod lock;

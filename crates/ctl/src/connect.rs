@@ -264,6 +264,11 @@ pub(crate) fn show(format: Format, output: &Output<'_>) -> Result<(), Exit> {
     print(&out)
 }
 
+/// Runs `write` on another thread, so that a full pipe or a paused terminal does not stall renewals and watches.
+pub(crate) async fn in_background(write: impl FnOnce() -> Result<(), Exit> + Send + 'static) -> Result<(), Exit> {
+    tokio::task::spawn_blocking(write).await?
+}
+
 /// Returns how much input a command reads for one request.
 pub(crate) fn input_limit(flags: &Values) -> usize {
     let mut flags = flags.clone();

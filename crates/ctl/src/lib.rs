@@ -1,6 +1,6 @@
 //! Implements `cetera ctl`, with the commands, flags, output and exit codes of `etcdctl` 3.7.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod argify;
 #[doc(hidden)]
@@ -12,6 +12,7 @@ pub mod connect;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod input;
+mod job;
 mod printer;
 mod program;
 mod prompt;

@@ -20,6 +20,7 @@ macro_rules! with_both_servers {
 
 mod completion;
 mod input;
+mod jobs;
 mod prompt;
 mod reading;
 mod store;

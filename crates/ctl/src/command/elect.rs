@@ -1,7 +1,7 @@
 //! Implements `elect`, which campaigns and leads until interrupted, or observes an election.
 
 use super::CONCURRENCY;
-use super::signal::Stop;
+use super::holder::{Holder, Subject};
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc, show};
 use crate::exit::Exit;
@@ -23,6 +23,8 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
+const LEADERSHIP: Subject = Subject { name: "leadership", expired: "elect: session expired" };
+
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let args = &invocation.args;
     if args.is_empty() || args.len() > 2 {
@@ -38,44 +40,23 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         _ => {}
     }
     session.warn_without_server();
-    let (client, format, name) = (session.without_timeout(), session.format, &args[0]);
+    let name = &args[0];
     session.block_on(async {
-        let lease = concurrency::Session::new(&client).await.map_err(rpc::Error::from)?;
-        let mut stop = Stop::new()?;
-        let result = match args.get(1) {
-            Some(proposal) => campaign(&lease, stop, format, name, proposal).await,
-            None => tokio::select! {
-                () = stop.wait() => Ok(()),
-                result = observe(&client, format, name) => result,
-            },
+        let mut holder = Holder::new(&session, &LEADERSHIP, concurrency::Session::DEFAULT_TTL).await?;
+        let Some(proposal) = args.get(1) else {
+            let client = session.without_timeout();
+            tokio::select! {
+                _ = holder.signals.first() => {}
+                result = observe(&client, session.format, name) => result?,
+            }
+            return holder.finish();
         };
-        // etcdctl lets the lease expire instead of revoking it.
-        lease.orphan();
-        result
+        let election = Election::new(&holder.lease, name);
+        let leadership = holder.acquire(election.campaign(proposal)).await?;
+        holder.hold(leadership.key(), leadership.lost()).await?;
+        holder.release(leadership.resign()).await?;
+        holder.finish()
     })
-}
-
-async fn campaign(
-    lease: &concurrency::Session,
-    mut stop: Stop,
-    format: Format,
-    name: &[u8],
-    proposal: &[u8],
-) -> Result<(), Exit> {
-    let election = Election::new(lease, name);
-    let leadership = tokio::select! {
-        elected = election.campaign(proposal) => elected.map_err(rpc::concurrency_error)?,
-        () = stop.wait() => {
-            // The canceled campaign deletes its key in the background.
-            lease.settled().await;
-            return Err(Exit::error("context canceled"));
-        }
-    };
-    show(format, &Output::Get(&rpc::get(lease.client(), leadership.key().clone()).await?))?;
-    tokio::select! {
-        () = stop.wait() => leadership.resign().await.map_err(rpc::concurrency_error),
-        _ = lease.lost() => Err(Exit::error("elect: session expired")),
-    }
 }
 
 /// Prints each leader and its proposals until an error occurs. [`Election::observe`] would omit the response headers,

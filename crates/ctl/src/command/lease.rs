@@ -2,7 +2,7 @@
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation, print};
-use crate::connect::{Session, rpc};
+use crate::connect::{Session, in_background, rpc, show};
 use crate::exit::{BAD_CONNECTION, ERROR, Exit};
 use crate::printer::{Format, Output, lease_table};
 use cetera_etcd::{Error, Header, LeaseLost, Renewal};
@@ -60,9 +60,7 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
     let id = lease_id(invocation, "lease timetolive command needs lease ID as argument")?;
     let keys = invocation.flags.bool("keys");
     let session = Session::open(invocation)?;
-    session.require_server().map_err(bad_connection)?;
-    let request = LeaseTimeToLiveRequest { id, keys };
-    let response = session.call_with(&session.without_timeout(), &request).map_err(bad_connection)?;
+    let response = query(&session, &LeaseTimeToLiveRequest { id, keys })?;
     session.show(&Output::TimeToLive(&response, keys))?;
     require_lease(response.ttl >= 0)
 }
@@ -70,8 +68,7 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
 fn list(invocation: &Invocation) -> Result<(), Exit> {
     invocation.warn_after_args(0);
     let session = Session::open(invocation)?;
-    session.require_server().map_err(bad_connection)?;
-    let response = session.call_with(&session.without_timeout(), &LeaseLeasesRequest {}).map_err(bad_connection)?;
+    let response = query(&session, &LeaseLeasesRequest {})?;
     if !matches!(session.format, Format::Table { .. }) || !crate::program::is_cetera() {
         return session.show(&Output::Leases(&response));
     }
@@ -80,6 +77,15 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
     // A lease may have expired since it was listed.
     leases.retain(|(lease, _)| lease.granted_ttl > 0);
     print(lease_table(&leases).as_bytes())
+}
+
+/// Sends a request for which etcdctl waits indefinitely. Under that name, only an explicit timeout applies.
+fn query<R: rpc::Request>(session: &Session, request: &R) -> Result<R::Response, Exit> {
+    let client = match crate::program::is_cetera() {
+        true => session.client.clone(),
+        false => session.client.with_timeout(session.explicit_timeout),
+    };
+    session.call_with(&client, request).map_err(bad_connection)
 }
 
 /// Returns the TTLs of a lease, and its number of keys if the user may read them.
@@ -96,7 +102,7 @@ fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
     session.require_server().map_err(bad_connection)?;
     if invocation.flags.bool("once") {
         let renewal = session.block_on(session.client.renew_lease(id)).map_err(bad_connection)?;
-        show_renewal(&session, &renewal)?;
+        session.block_on(show_renewal(session.format, renewal))?;
         return require_lease(renewal.ttl.as_secs() > 0);
     }
     session.block_on(renew_until_lost(&session, id))?;
@@ -106,29 +112,35 @@ fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
     require_lease(false)
 }
 
-/// Prints each renewal until the lease expires, is revoked or cannot be renewed in time.
+/// Prints each renewal until a server reports that the lease is gone. Fails if no server answers in time.
 async fn renew_until_lost(session: &Session, id: i64) -> Result<(), Exit> {
+    let unknown = |cause| Exit::new(BAD_CONNECTION, format!("{cause}; the lease may still exist"));
     let lease = match session.client.with_timeout(FIRST_RENEWAL_TIMEOUT).keep_lease(id).await {
         Ok(lease) => lease,
-        Err(Error::LeaseNotFound | Error::DeadlineExceeded) => return Ok(()),
+        Err(Error::LeaseNotFound) => return Ok(()),
+        Err(Error::DeadlineExceeded) => {
+            let endpoints = session.endpoints.join(", ");
+            return Err(unknown(format!("no response from {endpoints} to the renewal of lease {id:016x}")));
+        }
         Err(error) => return Err(bad_connection(error)),
     };
     let mut renewals = lease.renewals();
-    show_renewal(session, &lease.renewal())?;
+    show_renewal(session.format, lease.renewal()).await?;
     while let Some(renewal) = renewals.next().await {
-        show_renewal(session, &renewal)?;
+        show_renewal(session.format, renewal).await?;
     }
     match lease.lost().await {
         LeaseLost::Refused(error) => Err(bad_connection(error)),
-        LeaseLost::Ended | LeaseLost::NotRenewed => Ok(()),
+        LeaseLost::NotRenewed => Err(unknown(session.unanswered_renewals(&lease))),
+        LeaseLost::Ended => Ok(()),
     }
 }
 
-fn show_renewal(session: &Session, renewal: &Renewal) -> Result<(), Exit> {
+async fn show_renewal(format: Format, renewal: Renewal) -> Result<(), Exit> {
     let Header { cluster_id, member_id, revision, raft_term } = renewal.header;
     let header = Some(ResponseHeader { cluster_id, member_id, revision, raft_term });
     let response = LeaseKeepAliveResponse { header, id: renewal.id.get(), ttl: renewal.ttl.as_secs() as i64 };
-    session.show(&Output::KeepAlive(&response))
+    in_background(move || show(format, &Output::KeepAlive(&response))).await
 }
 
 /// Fails if the lease no longer exists, so that scripts notice. The caller has already printed the details.

@@ -1,25 +1,21 @@
 //! Implements `watch`, for a single watch or interactively.
 
+mod backlog;
+mod handler;
 mod words;
 
 use super::KEY_VALUE;
-use super::lock::{cannot_run, exit_text};
 use crate::argify::argify;
-use crate::cli::{Command, Flag, Invocation, Values, parse_line, print, warn_ignored};
-use crate::connect::{Session, rpc, show};
-use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
+use crate::cli::{Command, Flag, Invocation, Values, parse_line, warn_ignored};
+use crate::connect::{Session, rpc};
+use crate::exit::{Exit, INTERRUPTED, INVALID_INPUT};
 use crate::input;
-use crate::printer::{Format, Output};
-use cetera_etcd::Client;
+use crate::job::signals::{Signals, exit_by};
 use cetera_etcd::raw::RawWatcher;
-use cetera_formats::quote;
-use cetera_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest, WatchResponse};
-use cetera_proto::mvccpb::Event;
-use cetera_proto::mvccpb::event::EventType;
+use cetera_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest};
+use handler::Handler;
 use std::convert::Infallible;
-use std::ffi::OsStr;
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use words::Words;
@@ -27,6 +23,11 @@ use words::Words;
 pub(super) const COMMAND: Command = Command {
     usage: "watch [options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
     short: "Watches events stream on keys or prefixes",
+    long: "Watches events stream on keys or prefixes
+
+The command runs once for each change, in order. While the command or the output is slow, up to 1,000,000 changes or
+--max-pending-bytes wait in memory. Beyond that, watch handles the waiting changes, prints the revision to resume from,
+and exits with code 5.",
     group: KEY_VALUE,
     flags: &[
         Flag::bool("interactive", "Interactive mode").letter('i'),
@@ -34,6 +35,8 @@ pub(super) const COMMAND: Command = Command {
         Flag::int("rev", "0", "Revision to start watching"),
         Flag::bool("prev-kv", "get the previous key-value pair before the event happens"),
         Flag::bool("progress-notify", "get periodic watch progress notification from server"),
+        crate::job::STDIN,
+        Flag::uint("max-pending-bytes", "268435456", "size limit of the changes that wait to be handled (Cetera only)"),
     ],
     run: Some(run),
     complete: Some(crate::complete::keys),
@@ -47,31 +50,44 @@ const LINE_QUEUE: usize = 16;
 const PROGRESS_QUEUE: usize = 4;
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    let environment = words::environment()?;
-    if invocation.flags.bool("interactive") {
+    let (environment, flags) = (words::environment()?, &invocation.flags);
+    if flags.bool("interactive") {
         let reason = "with --interactive, each input line describes its own watch";
         warn_ignored(&invocation.args, reason);
         invocation.warn_about_flags(&["prefix", "rev", "prev-kv", "progress-notify"], reason);
+        reject_stdin(flags).map_err(Exit::bad_args)?;
         let session = Session::open(invocation)?;
-        return session.block_on(async {
-            tokio::select! {
-                ended = interactive(session.without_timeout().require_leader(), session.format, &environment) => ended,
-                never = warn_if_unreachable(&session) => match never {},
-            }
-        });
+        return until_ended(&session, async |signals| interactive(&session, signals, flags, &environment).await);
     }
     let words = words::from_command_line(&invocation.args, invocation.dash, &environment).map_err(Exit::bad_args)?;
+    if words.command.is_empty() {
+        invocation.warn_about_flags(&["stdin"], "there is no command");
+    }
     let session = Session::open(invocation)?;
-    let watch = request(&words.watch, &invocation.flags).map_err(Exit::bad_args)?;
-    session.block_on(async {
-        let watcher = RawWatcher::new(&session.without_timeout().require_leader(), watch);
-        let (_, no_progress) = mpsc::channel(1);
-        tokio::select! {
-            ended = follow(watcher, no_progress, session.format, words.command) => ended,
-            never = warn_if_unreachable(&session) => match never {},
-        }
-    })?;
+    let watch = request(&words.watch, flags).map_err(Exit::bad_args)?;
+    let handler = Handler { format: session.format, command: words.command, inherits_stdin: flags.bool("stdin") };
+    let (_, no_progress) = mpsc::channel(1);
+    until_ended(&session, async |_| follow(&session, watch, no_progress, flags, handler)?.await)?;
     Err(Exit::new(INTERRUPTED, "watch is canceled by the server"))
+}
+
+/// Runs `watches`, which must end after a signal as soon as their commands have. That signal then ends the process.
+fn until_ended(session: &Session, watches: impl AsyncFnOnce(&mut Signals) -> Result<(), Exit>) -> Result<(), Exit> {
+    session.block_on(async {
+        let mut signals = Signals::catch(&[])?;
+        let ended = tokio::select! {
+            ended = watches(&mut signals) => ended,
+            never = warn_if_unreachable(session) => match never {},
+        };
+        signals.received().map_or(ended, |signal| Err(exit_by(signal)))
+    })
+}
+
+fn reject_stdin(flags: &Values) -> Result<(), String> {
+    match flags.bool("stdin") {
+        true => Err("--stdin cannot be used with --interactive, which reads its requests from standard input".into()),
+        false => Ok(()),
+    }
 }
 
 /// Warns if no endpoint responds within `--dial-timeout`. A watch retries silently, so an unreachable cluster would
@@ -110,91 +126,46 @@ fn request(words: &[Vec<u8>], flags: &Values) -> Result<WatchCreateRequest, Stri
     Ok(watch)
 }
 
-/// Prints the responses of a watch until the server ends it. Each message on `progress` requests a progress
-/// notification.
-async fn follow(
-    mut watcher: RawWatcher,
-    mut progress: mpsc::Receiver<()>,
-    format: Format,
-    command: Vec<Vec<u8>>,
-) -> Result<(), Exit> {
-    loop {
-        let next = tokio::select! {
-            biased;
-            Some(()) = progress.recv() => {
-                watcher.request_progress();
-                continue;
-            }
-            next = rpc::next_response(&mut watcher) => next,
-        };
-        match next {
-            Ok(Some(response)) => {
-                if let Some(reason) = rpc::watch_error(&response) {
-                    eprintln!("watch was canceled ({reason})");
-                }
-                print_response(&response, format)?;
-                if !command.is_empty() {
-                    for event in &response.events {
-                        execute(&command, &response, event).await?;
-                    }
-                }
-            }
-            Ok(None) => return Ok(()),
-            Err(e) => {
-                eprintln!("watch was canceled ({e})");
-                return Ok(());
-            }
-        }
-    }
-}
-
-fn print_response(response: &WatchResponse, format: Format) -> Result<(), Exit> {
-    let ended = response.canceled || response.compact_revision != 0;
-    if response.events.is_empty() && !ended && !response.created {
-        let revision = response.header.map_or(0, |h| h.revision);
-        print(format!("progress notify: {revision}\n").as_bytes())?;
-    }
-    show(format, &Output::Watch(response))
-}
-
-/// Runs the command for one event, with the event in its environment.
-async fn execute(command: &[Vec<u8>], response: &WatchResponse, event: &Event) -> Result<(), Exit> {
-    let kv = event.kv.clone().unwrap_or_default();
-    let kind = if event.r#type == EventType::Put as i32 { "PUT" } else { "DELETE" };
-    let program = OsStr::from_bytes(&command[0]);
-    let status = tokio::process::Command::new(program)
-        .args(command[1..].iter().map(|a| OsStr::from_bytes(a)))
-        .env("ETCD_WATCH_REVISION", response.header.map_or(0, |h| h.revision).to_string())
-        .env("ETCD_WATCH_EVENT_TYPE", quote(kind.as_bytes()))
-        .env("ETCD_WATCH_KEY", quote(&kv.key))
-        .env("ETCD_WATCH_VALUE", quote(&kv.value))
-        .status()
-        .await;
-    let error = match status {
-        Ok(status) if status.success() => return Ok(()),
-        Ok(status) => exit_text(status),
-        Err(e) => cannot_run(program, &e),
-    };
-    let words: Vec<String> = command.iter().map(|w| quote(w)).collect();
-    eprintln!("command [{}] error ({error})", words.join(" "));
-    Err(Exit::silent(ERROR))
+/// Starts a watch, and returns a future that handles its responses until the server or a signal ends it. Each message
+/// on `progress` requests a progress notification.
+fn follow(
+    session: &Session,
+    watch: WatchCreateRequest,
+    progress: mpsc::Receiver<()>,
+    flags: &Values,
+    handler: Handler,
+) -> io::Result<impl Future<Output = Result<(), Exit>> + use<>> {
+    let watcher = RawWatcher::new(&session.without_timeout().require_leader(), watch);
+    let backlog = backlog::Backlog::start(watcher, progress, flags.uint("max-pending-bytes"));
+    Ok(handler.run(backlog, Signals::catch(&[])?))
 }
 
 /// Runs `watch -i`: each input line starts a watch or requests progress from all watches.
-async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) -> Result<(), Exit> {
+async fn interactive(
+    session: &Session,
+    signals: &mut Signals,
+    flags: &Values,
+    environment: &[Vec<u8>],
+) -> Result<(), Exit> {
     let mut lines = stdin_lines();
     let mut watches: JoinSet<Result<(), Exit>> = JoinSet::new();
     let mut progress_senders: Vec<mpsc::Sender<()>> = Vec::new();
     loop {
         let line = tokio::select! {
-            line = lines.recv() => line.unwrap_or_else(|| Err(io::Error::other("EOF"))).map_err(|error| {
-                Exit::new(INVALID_INPUT, format!("error reading watch request line: {error}"))
-            })?,
+            biased;
+            _ = signals.first() => {
+                // Each watch passes the signal to its command and waits for it.
+                while watches.join_next().await.is_some() {}
+                return Ok(());
+            }
             Some(ended) = watches.join_next() => {
                 // A canceled watch has already printed its reason. A failed command ends all watches.
                 ended.map_err(Exit::error)??;
                 continue;
             }
+            line = lines.recv() => line.unwrap_or_else(|| Err(io::Error::other("EOF"))).map_err(|error| {
+                Exit::new(INVALID_INPUT, format!("error reading watch request line: {error}"))
+            })?,
         };
         let shown = String::from_utf8_lossy(&line).into_owned();
         let mut args = argify(&line).map_err(|e| Exit::new(INVALID_INPUT, e))?;
@@ -210,12 +181,14 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
                 let call = parse_line(&SELF, args).map_err(Exit::bad_args)?;
                 let Words { watch, command } =
                     words::from_interactive_line(&call.args, call.dash, environment).map_err(Exit::bad_args)?;
-                match request(&watch, &call.flags) {
+                match reject_stdin(&call.flags).and_then(|()| request(&watch, &call.flags)) {
                     Err(e) => eprintln!("Invalid command {shown} ({e})"),
                     Ok(watch) => {
                         let (sender, progress) = mpsc::channel(PROGRESS_QUEUE);
                         progress_senders.push(sender);
-                        watches.spawn(follow(RawWatcher::new(&client, watch), progress, format, command));
+                        let handler = Handler { format: session.format, command, inherits_stdin: false };
+                        let flags = if call.flags.changed("max-pending-bytes") { &call.flags } else { flags };
+                        watches.spawn(follow(session, watch, progress, flags, handler)?);
                     }
                 }
             }

@@ -3,6 +3,7 @@
 //! etcdctl reports this as a timeout, or waits silently, and its callers depend on that. `cetera ctl` says it plainly.
 
 use super::{Session, rpc};
+use cetera_etcd::Lease;
 use cetera_proto::etcdserverpb::MemberListRequest;
 use std::time::Duration;
 
@@ -15,6 +16,12 @@ impl Session {
     /// Fails if no server is reachable within `--command-timeout`. Call it before a request that has no timeout.
     pub(crate) fn require_server(&self) -> Result<(), rpc::Error> {
         self.connection_error(self.config.command_timeout).map_or(Ok(()), Err)
+    }
+
+    /// Describes a lease whose TTL passed without an answer. Unlike a lease that is gone, it may still exist.
+    pub(crate) fn unanswered_renewals(&self, lease: &Lease) -> String {
+        let (endpoints, id, ttl) = (self.endpoints.join(", "), lease.id().get(), lease.ttl().as_secs());
+        format!("no response from {endpoints} to the renewals of lease {id:016x} within its TTL of {ttl}s")
     }
 
     /// Warns if no server is reachable within `--dial-timeout`, for a command whose purpose is to wait.

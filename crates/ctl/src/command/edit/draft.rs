@@ -1,8 +1,8 @@
 //! Holds a value in a private file, and runs the user's editor on it.
 
-use crate::command::lock::exit_text;
 use crate::exit::Exit;
 use crate::input::read_all;
+use crate::job::exit_text;
 use std::ffi::OsString;
 use std::fs::{File, Permissions};
 use std::io::{self, Write as _};
