@@ -84,7 +84,8 @@ async function* stream(cursors: Cursor[], abort: AbortSignal): AsyncGenerator<Up
     abort.throwIfAborted();
     const cursor = cursors[Number(reply.watch_id) - 1];
     const revision = Number(reply.header?.revision ?? 0);
-    if (cursor && reply.compact_revision) {
+    // With a reason, nothing was compacted: the member may have sent wrong data.
+    if (cursor && reply.compact_revision && !reply.cancel_reason) {
       const from = cursor.next;
       cursor.next = Number(reply.compact_revision);
       yield { kind: "compacted", from, to: cursor.next - 1 };

@@ -217,8 +217,9 @@ impl Watcher {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::Compacted`] if the watch needs revisions that were compacted, [`Error::RolledBack`] if the
-    /// cluster was restored to an older state, or another permanent error such as [`Error::PermissionDenied`].
+    /// Returns [`Error::Compacted`] if the watch needs revisions that were compacted or its member's data was wrong,
+    /// [`Error::RolledBack`] if the cluster was restored to an older state, or another permanent error such as
+    /// [`Error::PermissionDenied`].
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
         poll_fn(|cx| self.poll_event(cx)).await
     }

@@ -21,6 +21,21 @@ async fn etcd_enforces_the_same_roles() {
     users_and_roles(&etcd.client(), &etcd.endpoints).await;
 }
 
+/// W-7.
+#[tokio::test]
+async fn a_watch_with_credentials_continues_when_auth_is_enabled() {
+    let server = Server::start().expect("a server");
+    let open = Client::new(server.endpoint()).expect("an address");
+    let root = Client::builder(server.endpoint()).user("root", "secret").build().expect("a client");
+    let (mut nameless, mut permitted) = (open.watch("a").await.expect("open"), root.watch("a").await.expect("open"));
+    open.auth().add_user("root", "secret").await.expect("a user");
+    open.auth().grant_role("root", "root").await.expect("granted");
+    open.auth().enable().await.expect("enabled");
+    let written = root.put("a", "1").await.expect("written").revision();
+    assert_eq!(permitted.try_next().await.expect("resumed").expect("an event").revision(), written);
+    assert_eq!(nameless.try_next().await, Err(Error::UserEmpty));
+}
+
 async fn users_and_roles(open: &Client, endpoints: &[String]) {
     let auth = open.auth();
     assert_eq!(auth.enable().await, Err(Error::RootUserNotExist));

@@ -1,7 +1,11 @@
 //! Watches: when they begin, what they tell, and what slow readers cost.
 
+use crate::mock::{Reply, framed, serve};
+use cetera_etcd::raw::proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use cetera_etcd::{Client, Error, Event};
 use cetera_testing::Server;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -127,4 +131,22 @@ async fn a_watch_reports_only_the_requested_events() {
         }
         assert_eq!(keys, expected);
     }
+}
+
+/// W-22.
+#[tokio::test]
+async fn a_diverged_member_ends_the_watches_that_it_does_not_know() {
+    let is_created = AtomicBool::new(false);
+    let (address, serving) = serve(Arc::new(move |path, _| {
+        if !path.ends_with("/Watch") || is_created.swap(true, Ordering::Relaxed) {
+            return Reply::Status(14, "etcdserver: corrupt cluster");
+        }
+        let header = Some(ResponseHeader { revision: 7, ..Default::default() });
+        Reply::Message(framed(&WatchResponse { header, created: true, ..Default::default() }))
+    }))
+    .await;
+    let mut watcher = Client::new(address.as_str()).expect("an address").watch("a").await.expect("a watch");
+    let ended = timeout(SOON, watcher.try_next()).await.expect("in time");
+    assert_eq!(ended, Err(Error::Compacted { revision: 8 }));
+    serving.abort();
 }

@@ -13,6 +13,7 @@
 mod browse;
 mod changes;
 mod checkpoint;
+mod compaction_feed;
 mod encode;
 mod error;
 mod event;
@@ -42,6 +43,7 @@ pub use cetera_storage::{
 pub use self::{
     browse::{Child, Found, Needle, prefix_end},
     checkpoint::{ChunkSink, RestoreError, StoreCheckpoint, StoreRestore, WriteError},
+    compaction_feed::CompactionFeed,
     encode::KeyValueRef,
     error::MvccError,
     event::EventRec,

@@ -18,6 +18,7 @@ use cetera_storage::revlog::{Location, LogError, RevLog};
 
 use crate::{
     changes::Changes,
+    compaction_feed::Lineage,
     error::MvccError,
     garbage::Garbage,
     hash::{CompactionHash, remember},
@@ -51,7 +52,7 @@ pub struct Store {
     pub(crate) moving: Option<Moving>,
     pub(crate) hashes: Arc<[HashKv]>,
     /// Shared with this store's views, to tell them from those of another store.
-    lineage: Arc<()>,
+    lineage: Arc<Lineage>,
     /// The buffer events are encoded into.
     pub(crate) arena: BytesMut,
     pub(crate) changes: Changes,
@@ -123,6 +124,12 @@ impl Store {
         }
         if revision > self.current {
             return Err(MvccError::FutureRevision);
+        }
+        // A log that cannot be flushed must not prevent the compaction.
+        if self.lineage.has_subscribers()
+            && let Ok(before) = self.view()
+        {
+            self.lineage.announce(&before);
         }
         self.compaction.watermark = revision;
         Ok(())

@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use cetera_storage::revlog::{Cold, Location, LogError, LogReader};
 
 use crate::{
+    compaction_feed::Lineage,
     error::MvccError,
     past::KeyRevision,
     query::{Bounds, RangeQuery},
@@ -27,7 +28,7 @@ pub struct View {
     /// Hashes of the most recent compactions, which are served while they are retained (contract D-4).
     pub(crate) hashes: Arc<[HashKv]>,
     /// Identifies the store. After a repair, the same revision of another store may have other contents.
-    pub(crate) lineage: Arc<()>,
+    pub(crate) lineage: Arc<Lineage>,
 }
 
 /// etcd's hash of the keyspace (`HashKVResponse`).

@@ -1,14 +1,35 @@
 //! Defines the rules of the Watch RPC that members and proxies share.
 
+use crate::etcdserverpb::WatchResponse;
+
 /// The watch ID in responses that apply to the whole stream and in rejected create requests.
 pub const NO_WATCHER: i64 = -1;
 /// W-1.
 pub const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 /// W-1.
 pub const RESERVED_ID: &str = "mvcc: watch ID -1 is reserved for responses to all watchers";
+/// How long after a change to users or roles a resuming client may be asked to log in again, in milliseconds (W-7). It
+/// spans one login, and bounds the reconnections of a client that has no way to get a new token.
+pub const RELOGIN_MS: u64 = 2_000;
 
 /// Returns the header revision for a watcher that needs the changes from `next` on, or only future ones if `next` is
 /// not positive. The result is never 0, which a client would send back as "from now on"; revision 1 has no changes.
 pub fn resumable_revision(store_revision: i64, next: i64) -> i64 {
     if next > 0 { store_revision.min((next - 1).max(1)) } else { store_revision }
+}
+
+/// Returns whether a client is etcd's Go client, given its `user-agent` and whether it sent `client-api-version`. That
+/// client resumes its watches on a new stream, but hides the reason for which a running watch was canceled (W-7).
+pub fn is_clientv3(user_agent: &[u8], has_api_version: bool) -> bool {
+    has_api_version && user_agent.split(|byte| *byte == b' ').any(|product| product.starts_with(b"grpc-go/"))
+}
+
+/// Returns whether a watcher was canceled because it may have received wrong data (W-22). A compaction has no reason.
+pub fn is_invalidation(response: &WatchResponse) -> bool {
+    response.compact_revision != 0 && !response.cancel_reason.is_empty()
+}
+
+/// Returns the message of a cancel reason, which may be a formatted gRPC error (W-7).
+pub fn reason_message(reason: &str) -> &str {
+    reason.split_once(" desc = ").map_or(reason, |(_, message)| message)
 }

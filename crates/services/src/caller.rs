@@ -12,6 +12,8 @@ use crate::transport::{CallMetadata, PeerIdentity};
 pub(crate) struct Caller {
     /// Whether the caller is this process, which is exempt from the restrictions on clients.
     pub(crate) is_internal: bool,
+    /// Whether the caller is etcd's Go client (W-7).
+    pub(crate) is_clientv3: bool,
     pub(crate) client: ClientId,
     /// `None` if the RPC presents no credentials, which avoids an allocation.
     credentials: Option<Arc<Credentials>>,
@@ -45,11 +47,11 @@ impl User {
 
 impl Caller {
     pub(crate) fn new(metadata: CallMetadata) -> Self {
-        let CallMetadata { token, peer, is_internal, .. } = metadata;
+        let CallMetadata { token, peer, is_internal, is_clientv3, .. } = metadata;
         let client = ClientId(peer.as_ref().map_or(0, |peer| Arc::as_ptr(peer).addr()));
         let peer = peer.filter(|peer| peer.common_name.is_some());
         let shows = token.is_some() || peer.is_some();
-        Caller { is_internal, client, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
+        Caller { is_internal, is_clientv3, client, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
     }
 
     pub(crate) fn internal() -> Caller {

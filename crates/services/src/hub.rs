@@ -22,10 +22,12 @@
 
 mod catch_up;
 mod encode;
+mod ending;
 mod follow_up;
 mod intervals;
 mod large;
 mod loads;
+mod previous;
 mod ring;
 mod serve;
 mod table;
@@ -50,11 +52,12 @@ use self::encode::Head;
 pub use self::encode::Origin;
 use self::follow_up::FollowUps;
 use self::loads::{Loads, Reader};
+use self::previous::Retained;
 use self::ring::Ring;
 pub use self::table::StreamKey;
 use self::table::{Group, Slab, Stream};
 use self::targets::{Keys, Place};
-use self::watcher::{FRAGMENT, NO_DELETE, NO_PUT, NOTIFY, PREV_KV, QUIET, State, Watcher};
+use self::watcher::{FRAGMENT, FROM_NOW, NO_DELETE, NO_PUT, NOTIFY, PREV_KV, QUIET, State, Watcher};
 
 /// W-3.
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
@@ -209,6 +212,7 @@ pub struct Hub {
     /// Applied index of the view at the hub's last reset. Earlier batches are stale, whatever their revisions.
     begun_at: u64,
     ring: Ring,
+    retained: Retained,
     /// Indexed by group number. A group without watchers is free.
     groups: Vec<Group>,
     /// The history group that was served last.
@@ -247,6 +251,7 @@ impl Hub {
         let groups = (LIVE..=*PAST.end()).map(|_| Group { next: head, ..Group::default() }).collect();
         Hub {
             ring: Ring::new(options.ring_bytes, options.ring_batches),
+            retained: Retained::default(),
             jitter_count: options.seed,
             options,
             view,
@@ -284,8 +289,12 @@ impl Hub {
     pub fn begin_turn(&mut self, view: &View, applied_index: u64, origin: Origin) {
         self.turn += 1;
         self.origin = origin;
+        let is_same_history = view.can_replace(&self.view, self.view.compacted());
         self.view = view.clone();
         self.view_index = applied_index;
+        if !is_same_history {
+            self.follow_compactions();
+        }
         if !self.wants_changes() {
             self.head = view.revision() + 1;
             self.begun_at = applied_index;
@@ -306,7 +315,9 @@ impl Hub {
         let base = self.options.notify_ms.max(NOTIFY_MS_MIN);
         self.jitter_count = self.jitter_count.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
         let notify_every_ms = base + (self.jitter_count >> 33) % (base / 10);
-        StreamKey(self.streams.insert(Stream { notify_every_ms, ..Stream::default() }))
+        let stream = self.streams.insert(Stream { notify_every_ms, ..Stream::default() });
+        self.follow_compactions();
+        StreamKey(stream)
     }
 
     /// Opens a stream for a consumer that cannot accept partial messages. It receives a large revision as fragments.
@@ -362,6 +373,7 @@ impl Hub {
         if closed.progress_revision.is_some() {
             self.progress_requests.retain(|other| *other != stream.0);
         }
+        self.follow_compactions();
     }
 
     /// Creates a watcher and sends the confirmation, or sends a rejection (W-1 to W-6).
@@ -395,6 +407,7 @@ impl Hub {
             (create.prev_kv, PREV_KV),
             (create.fragment, FRAGMENT),
             (create.progress_notify, NOTIFY | QUIET),
+            (start == 0, FROM_NOW),
         ];
         let flags = flags.iter().filter(|(set, _)| *set).fold(0, |flags, (_, flag)| flags | flag);
         let start = if start == 0 { self.view.revision() + 1 } else { start };
@@ -440,7 +453,7 @@ impl Hub {
     /// Cancels a watcher and sends the confirmation. An unknown watch ID gets no response (W-14).
     pub fn cancel(&mut self, stream: StreamKey, watch_id: i64, sink: &mut impl Sink) {
         let Some(&watcher) = self.streams.at(stream.0).watchers.get(&watch_id) else { return };
-        self.send_canceled(watcher, "", sink);
+        self.send_canceled(watcher, false, "", sink);
         // A pending progress request may have been waiting for this watcher.
         self.serve_progress_requests(sink);
     }
@@ -453,7 +466,7 @@ impl Hub {
             if *state != State::Compacted
                 && let Some(reason) = denial(key, range_end)
             {
-                self.send_canceled(watcher, &reason, sink);
+                self.send_canceled(watcher, false, &reason, sink);
             }
         }
         self.serve_progress_requests(sink);
@@ -496,6 +509,7 @@ impl Hub {
     pub fn tick(&mut self, now_ms: u64, sink: &mut impl Sink) {
         self.now_ms = now_ms;
         self.ring.expire(now_ms);
+        self.expire_views();
         self.check_transfers(sink);
         while let Some(&(at, stream)) = self.notify.first().filter(|(at, _)| *at <= now_ms) {
             self.notify.remove(&(at, stream));
@@ -567,12 +581,15 @@ impl Hub {
         self.control(stream, &head, sink);
     }
 
-    fn send_canceled(&mut self, watcher: u32, reason: &str, sink: &mut impl Sink) {
+    /// Cancels a watcher. With `must_reload`, the response reports a compaction at the watcher's next revision.
+    fn send_canceled(&mut self, watcher: u32, must_reload: bool, reason: &str, sink: &mut impl Sink) {
         let Watcher { id, stream, state, .. } = *self.watchers.at(watcher);
         if state == State::Transferring {
             self.abandon_transfer(stream, watcher);
         }
-        let head = self.head_before(self.cursor(watcher)).id(id).canceled().reason(reason);
+        let next = self.cursor(watcher);
+        let compacted = if must_reload { next } else { 0 };
+        let head = self.head_before(next).id(id).canceled().compact_revision(compacted).reason(reason);
         self.remove(watcher);
         self.control(stream, &head, sink);
     }

@@ -32,6 +32,8 @@ pub struct CallMetadata {
     pub has_leader: Option<Bytes>,
     /// `client-api-version` (G-7).
     pub client_api_version: Option<Bytes>,
+    /// Whether the headers are those of etcd's Go client (W-7).
+    pub is_clientv3: bool,
     /// `token`, or `authorization` (G-8).
     pub token: Option<Bytes>,
     /// The remote end of the connection, if the frontend knows it. An in-process RPC made on behalf of a client carries

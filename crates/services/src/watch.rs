@@ -11,9 +11,11 @@
 //!
 //! Invariant: a turn sends changes only to watchers that the turn's users and roles permit (W-7).
 
+mod ending;
 mod output;
 mod permission;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,6 +28,7 @@ use cetera_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use cetera_proto::services::ServiceId;
 use cetera_state::auth::AuthStore;
 
+use self::ending::retry;
 use self::output::{Ending, Output};
 use self::permission::{Subscriber, rejection};
 use crate::access::{NodeAccess, WorkKind};
@@ -47,6 +50,10 @@ pub struct WatchService {
     calls: IdMap<(StreamKey, Subscriber)>,
     /// The users and roles that all watchers have been checked against.
     auth: Arc<AuthStore>,
+    /// The auth revision before the last change, and when this thread saw that change.
+    auth_change: Option<(u64, u64)>,
+    /// The RPCs that end as soon as their large response, and the cancellations behind it, have been sent.
+    closing: BTreeSet<CallId>,
     output: Output,
     is_subscribed: bool,
     /// Whether the hub's load was rejected. It is retried after the next tick, so that the thread does not spin.
@@ -74,6 +81,10 @@ impl<N: NodeAccess> Service<N> for WatchService {
             cx.node.subscribe_changes(cx.frontend, true);
             cx.refresh();
             self.begin(cx);
+            if cx.published.withholds_state() && call.id.0 < FIRST_INTERNAL_CALL {
+                // The member was fenced after it admitted the RPC.
+                return cx.finish(call.id, Error::Unhealthy);
+            }
         }
         cx.stream(call.id, ServiceId::Watch);
         let key = if call.id.0 < FIRST_INTERNAL_CALL { self.hub.open() } else { self.hub.open_internal() };
@@ -85,7 +96,7 @@ impl<N: NodeAccess> Service<N> for WatchService {
     fn message(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) {
         let Some((stream, subscriber)) = self.calls.get_mut(&call) else { return };
         let stream = *stream;
-        if !self.output.is_open(stream, call) {
+        if !self.output.is_open(stream, call) || self.closing.contains(&call) {
             return;
         }
         let request = match decode_of_stream::<WatchRequest>(body) {
@@ -102,6 +113,11 @@ impl<N: NodeAccess> Service<N> for WatchService {
                         self.hub.create(stream, create(request), &mut self.output);
                     }
                     Ok(()) => self.create(cx, call, stream, create(request)),
+                    Err(error @ Error::AuthOldRevision)
+                        if request.start_revision > 0 && self.has_outdated_login(cx, call) =>
+                    {
+                        self.interrupt(cx, call, retry(error));
+                    }
                     Err(error) => {
                         self.hub.reject(stream, request.start_revision, &rejection(error), &mut self.output);
                         let WatchCreateRequest { key, range_end, .. } = request;
@@ -148,6 +164,8 @@ impl WatchService {
             hub,
             calls,
             auth,
+            auth_change: None,
+            closing: BTreeSet::new(),
             output,
             is_subscribed: false,
             is_load_rejected: false,
@@ -166,7 +184,7 @@ impl WatchService {
             && !cx.memory.admits_watcher(self.hub.watchers_of(stream), create.memory_bytes())
         {
             let status = cx.memory.exhausted();
-            return self.finish(cx, call, status);
+            return self.interrupt(cx, call, status);
         }
         self.hub.create(stream, create, &mut self.output);
         self.update_charge(cx);
@@ -188,27 +206,11 @@ impl WatchService {
         self.hub.set_backlogged(self.output.is_backlogged());
         self.hub.begin_turn(&published.view, published.applied_index, origin(published));
         if !Arc::ptr_eq(&self.auth, &published.auth) {
-            self.auth = Arc::clone(&published.auth);
-            self.revoke(cx);
-        }
-    }
-
-    /// Cancels the watchers that are no longer permitted.
-    fn revoke<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        if !self.auth.is_enabled() {
-            return;
-        }
-        let mut calls: Vec<CallId> = self.calls.keys().copied().collect();
-        calls.sort_unstable_by_key(|call| call.0);
-        for call in calls {
-            let Some(stream) = self.stream_of(call) else { continue };
-            let (_, subscriber) = self.calls.get_mut(&call).expect("the RPC was just listed");
-            if subscriber.must_log_in(&self.auth) {
-                // Clients give up on a canceled watcher, but log in again and resume after `Unavailable`.
-                self.finish(cx, call, other(Code::Unavailable, Error::InvalidAuthToken.row().1));
-            } else {
-                self.hub.revoke(stream, subscriber.denial(cx), &mut self.output);
+            let before = std::mem::replace(&mut self.auth, Arc::clone(&published.auth));
+            if before.revision() != self.auth.revision() {
+                self.auth_change = Some((before.revision(), cx.node.now_ms()));
             }
+            self.revoke(cx, before.is_enabled());
         }
     }
 
@@ -241,21 +243,6 @@ impl WatchService {
         !self.is_load_rejected
     }
 
-    /// Ends all streams because the local state cannot be trusted. Clients resume from their last revision on another
-    /// member. If the state diverged, that revision may be wrong, so their watchers are canceled first.
-    fn end_all<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        let diverged = std::mem::replace(&mut self.divergences, cx.published.divergences) < cx.published.divergences;
-        for call in self.calls.keys().copied().collect::<Vec<_>>() {
-            if let Some(stream) = self.stream_of(call).filter(|_| diverged && call.0 < FIRST_INTERNAL_CALL) {
-                self.hub.revoke(stream, |_, _| Some(rejection(Error::Corrupt)), &mut self.output);
-                self.finish(cx, call, Error::Unhealthy.into());
-            } else {
-                self.close(call);
-                cx.end(call, Error::Unhealthy);
-            }
-        }
-    }
-
     /// Returns whether any watcher that is catching up can make progress.
     pub(crate) fn pending(&self) -> bool {
         self.hub.pending()
@@ -275,6 +262,7 @@ impl WatchService {
 
     /// Ends a turn and sends all of its output.
     pub(crate) fn flush<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        self.end_closing(cx);
         self.hub.note_read(cx.read_revision);
         if self.follow_up_ms().is_some() {
             self.hub.follow_up(cx.node.now_ms(), &mut self.output);

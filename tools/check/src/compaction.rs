@@ -90,8 +90,9 @@ fn known(history: &History) -> Vec<Bound> {
     }
     for (at, watcher) in history.watchers.iter().enumerate() {
         for message in &watcher.messages {
-            if let WatchPayload::Canceled { compact_revision, .. } = message.payload
+            if let WatchPayload::Canceled { compact_revision, ref reason } = message.payload
                 && compact_revision > 0
+                && reason.is_empty()
             {
                 let source = Source::Watcher(at);
                 all.push(Bound { since: message.at_us, watermark: compact_revision, passed_at: i64::MAX, source });

@@ -137,6 +137,10 @@ impl Run<'_> {
                 WatchPayload::Progress => {
                     self.progress(message.revision).map_err(|problem| format!("at {at}: {problem}"))?;
                 }
+                // A member whose state diverged reports a compaction, to make the client reload (W-22).
+                WatchPayload::Canceled { reason, .. } if reason.ends_with("etcdserver: corrupt cluster") => {
+                    self.ended = Some(message.at_us);
+                }
                 WatchPayload::Canceled { compact_revision, reason } => {
                     self.ended = Some(message.at_us);
                     self.canceled(*compact_revision, message.at_us)

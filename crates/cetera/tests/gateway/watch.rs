@@ -35,6 +35,6 @@ fn a_watch_has_resumable_headers_and_ends_with_its_permission() {
     post("auth/user/add", json!({"name": "root", "options": {"no_password": true}}));
     post("auth/user/grant", json!({"user": "root", "role": "root"}));
     post("auth/enable", json!({}));
-    let canceled = next();
-    assert!(canceled["canceled"] == true && canceled["watch_id"] == "7", "{canceled}");
+    let ended = watch.wait().expect("an error");
+    assert!(ended["error"]["code"] == 14 && ended["error"]["message"] == "etcdserver: user name is empty", "{ended}");
 }

@@ -46,6 +46,8 @@ const UNMONITORED_INTERVAL: Duration = Duration::from_secs(10);
 const MANY_CREATES: usize = 16;
 /// The most progress notifications that can be waiting in etcd's send queue (contract W-19).
 const MAX_QUEUED_NOTIFICATIONS: u32 = 128;
+/// The error of a member whose state differed from the majority's, so that its events may have been wrong (W-22).
+const DIVERGED: &str = "etcdserver: corrupt cluster";
 
 /// A command for the watch task. The channel is unbounded because each watch has only a few commands in flight.
 pub(crate) enum Command {
@@ -147,6 +149,12 @@ impl Hub {
             for watched in self.watches.values_mut() {
                 watched.queue.detach();
                 watched.state = if watched.queue.is_created() { State::Interrupted } else { State::Idle };
+            }
+            if status.code == Code::Unavailable && status.message == DIVERGED {
+                // The member has canceled the watches that it knew, but not those that were paused or resuming.
+                for (_, watched) in self.watches.extract_if(|_, watched| watched.queue.is_created()) {
+                    watched.queue.invalidate(DIVERGED);
+                }
             }
             if !self.should_retry(&status, &mut choice).await {
                 self.end_all(&status, |_| true);

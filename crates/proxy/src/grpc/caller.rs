@@ -72,6 +72,8 @@ pub(super) struct Metadata {
 pub(super) struct Caller {
     pub(super) route: Arc<Route>,
     pub(super) metadata: Metadata,
+    /// Whether the client is etcd's Go client (W-7).
+    pub(super) is_clientv3: bool,
 }
 
 /// The kind of RPC, which determines how it is retried.
@@ -108,7 +110,9 @@ impl Caller {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         // etcd accepts both headers.
         let token = text("token").or_else(|| text("authorization")).map(str::to_string);
-        Caller { route, metadata: Metadata { token, wants_leader: text("hasleader") == Some("true") } }
+        let user_agent = text("user-agent").unwrap_or_default().as_bytes();
+        let is_clientv3 = cetera_proto::watch::is_clientv3(user_agent, headers.contains_key("client-api-version"));
+        Caller { route, is_clientv3, metadata: Metadata { token, wants_leader: text("hasleader") == Some("true") } }
     }
 
     /// Returns the same connection's caller without a token or a leader requirement.

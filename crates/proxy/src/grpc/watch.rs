@@ -11,6 +11,7 @@
 //!   then offers only what it has received since.
 
 mod delivery;
+mod ending;
 mod fragments;
 mod progress;
 mod reader;

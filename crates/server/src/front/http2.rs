@@ -322,6 +322,7 @@ fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)
     let mut encoding = None;
     let mut authorization = None;
     let mut content_type: &[u8] = b"";
+    let mut user_agent: &[u8] = b"";
     for (name, value) in request.headers() {
         let copy = || Some(Bytes::copy_from_slice(value.as_bytes()));
         match name.as_str() {
@@ -334,6 +335,7 @@ fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)
                 }
             },
             "grpc-encoding" => encoding = value.to_str().ok().map(Box::from),
+            "user-agent" => user_agent = value.as_bytes(),
             // etcd reads the first value of repeated metadata.
             "hasleader" if metadata.has_leader.is_none() => metadata.has_leader = copy(),
             "client-api-version" if metadata.client_api_version.is_none() => metadata.client_api_version = copy(),
@@ -343,6 +345,7 @@ fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)
         }
     }
     metadata.token = metadata.token.or(authorization);
+    metadata.is_clientv3 = cetera_proto::watch::is_clientv3(user_agent, metadata.client_api_version.is_some());
     if !is_grpc(content_type) {
         let text = format!("invalid gRPC request content-type {:?}", String::from_utf8_lossy(content_type));
         return Err((StatusCode::UNSUPPORTED_MEDIA_TYPE, other(Code::InvalidArgument, text)));

@@ -7,6 +7,7 @@ use cetera_proto::etcdserverpb::{RangeResponse, ResponseHeader, WatchCreateReque
 use cetera_proto::mvccpb::{KeyValue, event::EventType};
 use cetera_proto::services::{MethodId, ServiceId};
 use cetera_proto::v3electionpb::LeaderResponse;
+use cetera_proto::watch::reason_message;
 use prost::Message as _;
 
 use super::leader_request;
@@ -15,9 +16,11 @@ use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
 use crate::context::Context;
 use crate::context::internal::CallOutput;
-use crate::status::{Code, other};
+use crate::status::{Code, Error, other};
 use crate::transport::{CallId, Outbound, Status};
 use crate::wait_queue::{prefix_of, range_end_of, read};
+
+const LOGIN_ERRORS: [Error; 3] = [Error::UserEmpty, Error::InvalidAuthToken, Error::AuthOldRevision];
 
 #[derive(Default)]
 pub(super) struct Observers {
@@ -33,6 +36,8 @@ struct Observer {
     stage: Stage,
     internal_call: CallId,
     is_full: bool,
+    /// Whether the first read has succeeded.
+    has_started: bool,
 }
 
 #[derive(Copy, Clone, Eq, PartialEq)]
@@ -52,6 +57,7 @@ impl Observers {
             stage: Stage::ReadingLeader,
             internal_call: call.id,
             is_full: false,
+            has_started: false,
         };
         cx.stream(call.id, ServiceId::Election);
         observer.read_leader(cx);
@@ -77,9 +83,12 @@ impl Observers {
             self.client_calls.insert(observer.internal_call, call);
         }
         if let Err(status) = result {
+            // A client whose credentials were accepted at first can log in again and retry.
+            let must_log_in = observer.has_started && LOGIN_ERRORS.iter().any(|error| error.row().1 == status.message);
+            let status = if must_log_in { other(Code::Unavailable, status.message) } else { status.without_code() };
             self.end(cx, call);
             cx.forget(call);
-            cx.finish(call, status.without_code());
+            cx.finish(call, status);
         }
         None
     }
@@ -121,6 +130,7 @@ impl Observer {
         if self.stage == Stage::ReadingLeader {
             let RangeResponse { header, kvs, .. } = read(body)?;
             let header = header.unwrap_or_default();
+            self.has_started = true;
             match kvs.into_iter().next() {
                 Some(leader) => self.follow(cx, call, header, leader),
                 None => {
@@ -139,9 +149,7 @@ impl Observer {
             return Ok(());
         }
         if canceled {
-            // The reason is a formatted gRPC error (W-7).
-            let message = cancel_reason.split_once(" desc = ").map_or(&*cancel_reason, |(_, message)| message);
-            return Err(other(Code::Unknown, message));
+            return Err(other(Code::Unknown, reason_message(&cancel_reason)));
         }
         for event in events {
             let is_put = event.r#type == EventType::Put as i32;

@@ -9,7 +9,7 @@ use cetera_mvcc::{LargeRevision, LogError};
 use super::loads::Reader;
 use super::table::StreamKey;
 use super::transfer::{Limits, Output, Step, Transfer};
-use super::watcher::{FRAGMENT, QUIET, State, filter};
+use super::watcher::{FRAGMENT, FROM_NOW, QUIET, State, filter};
 use super::{Failure, Hub, Part, Sink};
 use crate::limits::COMPACTED_REVISION_MS;
 
@@ -86,7 +86,8 @@ impl Hub {
                 .then_some(self.options.fragment_bytes),
             message_bytes: self.options.message_bytes,
         };
-        let Output { data, offset, len, events, is_fragment } = match transfer.step(&self.view, limits, budget)? {
+        let view = self.retained.view_of(&self.view, transfer.revision());
+        let Output { data, offset, len, events, is_fragment } = match transfer.step(view, limits, budget)? {
             Step::Working => return Ok(()),
             Step::Empty => {
                 self.end_transfer(stream, sink);
@@ -95,7 +96,7 @@ impl Hub {
             Step::Output(output) => output,
         };
         if let Some(watcher) = transfer.watcher {
-            self.watchers.at_mut(watcher).flags &= !QUIET;
+            self.watchers.at_mut(watcher).flags &= !(QUIET | FROM_NOW);
         }
         owner.sent(self.turn, data.len());
         let is_last = offset + data.len() == len;

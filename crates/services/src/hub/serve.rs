@@ -9,9 +9,10 @@ use cetera_node::event::EventBatch;
 
 use super::encode::{Head, Origin, fragments, put_event};
 use super::loads::{Lookahead, MISSES_MAX, Reader};
+use super::previous::Retained;
 use super::table::StreamKey;
 use super::targets::Target;
-use super::watcher::{FRAGMENT, NO_DELETE, NO_PUT, PREV_KV, QUIET, State, VARIANT};
+use super::watcher::{FRAGMENT, FROM_NOW, NO_DELETE, NO_PUT, PREV_KV, QUIET, State, VARIANT};
 use super::{Failure, Hub, LIVE, Sink, Sizes};
 
 /// Live watchers share one buffer, so their responses are encoded at once up to this many parts instead of one.
@@ -61,6 +62,7 @@ pub(super) struct Pass<'a> {
 struct Encoder<'a> {
     pass: Pass<'a>,
     view: &'a View,
+    retained: &'a Retained,
     origin: &'a Origin,
     response_bytes: usize,
     /// Size above which a revision is transferred in parts.
@@ -98,11 +100,13 @@ impl Encoder<'_> {
             if main != last {
                 before = (body.end, out.len(), last, count);
             }
-            put_event(&mut out, event, Some(self.view).filter(|_| body.variant & PREV_KV != 0), may_block)?;
+            let previous = (body.variant & PREV_KV != 0).then(|| self.retained.view_of(self.view, main));
+            put_event(&mut out, event, previous, may_block)?;
             let is_divisible = main == last || self.cuts_events;
             (body.end, last, count) = (body.end + 1, main, count + 1);
             // A compacted revision has no previous pairs, so it is no larger than the events that are in memory.
-            if out.len() - before.1 > self.large_bytes && is_divisible && self.view.has_whole(main) {
+            if out.len() - before.1 > self.large_bytes && is_divisible && previous.unwrap_or(self.view).has_whole(main)
+            {
                 let len;
                 (body.end, len, last, count) = before;
                 (body.ends_at_large, discarded) = (true, out.len() - len);
@@ -122,12 +126,13 @@ impl Encoder<'_> {
     /// Returns the previous pairs that `body` needs next and that are not in memory.
     fn cold_previous(&self, body: &Body, hits: &[u32]) -> Option<Cold> {
         let mut ahead = Lookahead::default();
+        let view = self.retained.view_of(self.view, self.pass.events[hits[body.end] as usize].revision.main);
         for event in hits[body.end..].iter().map(|hit| self.pass.events[*hit as usize]) {
-            if !body.excludes(event) && !ahead.add(self.view, event) {
+            if !body.excludes(event) && !ahead.add(view, event) {
                 break;
             }
         }
-        ahead.cold(self.view)
+        ahead.cold(view)
     }
 }
 
@@ -233,7 +238,7 @@ impl Hub {
             self.loads.suspend(Reader::Watcher(watcher), cold);
         }
         for (watcher, revision) in deferred.large {
-            self.start_transfer(watcher, self.view.revision_reader(revision));
+            self.start_transfer(watcher, self.retained.view_of(&self.view, revision).revision_reader(revision));
         }
         if let Some(error) = deferred.error {
             deferred.broken.sort_unstable();
@@ -248,7 +253,8 @@ impl Hub {
         let (turn, Sizes { response_bytes, turn_bytes, part_bytes }) = (self.turn, self.sizes());
         let large_bytes = part_bytes * if pass.group == LIVE && !self.is_backlogged { LIVE_PARTS } else { 1 };
         let (view, origin, cuts_events) = (&self.view, &self.origin, self.is_backlogged);
-        let encoder = Encoder { pass, view, origin, response_bytes, large_bytes, cuts_events };
+        let encoder =
+            Encoder { pass, view, retained: &self.retained, origin, response_bytes, large_bytes, cuts_events };
         let mut bodies: Vec<Body> = Vec::new();
         for slot in &target.watchers {
             let watcher = self.watchers.at_mut(*slot);
@@ -316,7 +322,7 @@ impl Hub {
                     deferred.parked.push((*slot, chunk.first));
                     break;
                 }
-                watcher.flags &= !QUIET;
+                watcher.flags &= !(QUIET | FROM_NOW);
                 watcher.misses = 0;
                 let key = StreamKey(watcher.stream);
                 self.scratch.copy_with_id(&chunk.head, watcher.id);

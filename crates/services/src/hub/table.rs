@@ -128,6 +128,10 @@ impl<T> Slab<T> {
         self.slots[slot as usize].as_mut().expect("the slot is occupied")
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u32, &T)> {
+        (0..).zip(&self.slots).filter_map(|(slot, value)| Some((slot, value.as_ref()?)))
+    }
+
     pub(super) fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }

@@ -33,6 +33,13 @@ impl Keys {
         }
     }
 
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        match self {
+            Keys::One(own) => own == key,
+            Keys::Span(start, end) => &start[..] <= key && end.as_deref().is_none_or(|end| key < end),
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         match self {
             Keys::One(key) => key.len(),

@@ -4,6 +4,7 @@ mod follow_up;
 mod large;
 mod loads;
 mod model;
+mod previous;
 mod rows;
 
 use std::collections::BTreeMap;

@@ -32,6 +32,8 @@ pub(super) struct Transfer {
     previous: Previous,
     /// When a compaction first prevented the transfer from following the newest view.
     stale_since_ms: Option<u64>,
+    /// Whether the transfer must stay on its view, because a repair may replace the state.
+    pub(super) is_pinned: bool,
     /// Whether any output has been produced.
     pub(super) has_started: bool,
     cursor: ChangeCursor,
@@ -126,6 +128,7 @@ impl Transfer {
             changes,
             previous: Previous::Undecided,
             stale_since_ms: None,
+            is_pinned: false,
             has_started: false,
             cursor: ChangeCursor::default(),
             misses: 0,
@@ -137,10 +140,14 @@ impl Transfer {
         self.flags
     }
 
+    pub(super) fn revision(&self) -> i64 {
+        self.changes.summary().revision
+    }
+
     /// Switches to the newest view if it still has the revision. Returns for how long that has been impossible.
     pub(super) fn follow(&mut self, view: &View, now_ms: u64) -> u64 {
-        let loses_previous = self.previous.view().is_some() && !view.has_whole(self.changes.summary().revision);
-        if loses_previous || !self.changes.follow(view) {
+        let loses_previous = self.previous.view().is_some() && !view.has_whole(self.revision());
+        if self.is_pinned || loses_previous || !self.changes.follow(view) {
             return now_ms - *self.stale_since_ms.get_or_insert(now_ms);
         }
         if let Previous::From(previous) = &mut self.previous {
@@ -153,7 +160,7 @@ impl Transfer {
     pub(super) fn step(&mut self, view: &View, limits: Limits, budget: &mut usize) -> Result<Step, Failure> {
         if matches!(self.previous, Previous::Undecided) {
             self.changes.follow(view);
-            let is_included = self.flags & PREV_KV != 0 && view.has_whole(self.changes.summary().revision);
+            let is_included = self.flags & PREV_KV != 0 && view.has_whole(self.revision());
             self.previous = if is_included { Previous::From(view.clone()) } else { Previous::Omitted };
         }
         let (cursor, may_block) = (self.cursor, self.misses >= MISSES_MAX);

@@ -22,6 +22,8 @@ pub(super) const FRAGMENT: u8 = 1 << 3;
 pub(super) const NOTIFY: u8 = 1 << 4;
 /// No event has been sent in the current notification interval.
 pub(super) const QUIET: u8 = 1 << 5;
+/// The request had no start revision, and no event has been sent since.
+pub(super) const FROM_NOW: u8 = 1 << 6;
 
 /// Returns the filter for a watcher with these keys and flags.
 pub(super) fn filter(keys: &Keys, flags: u8) -> ChangeFilter<'_> {

@@ -4,6 +4,7 @@ use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 
 use super::*;
 use crate::budget::Category;
+use crate::status::{Code, other};
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
@@ -18,6 +19,37 @@ fn request(union: RequestUnion) -> WatchRequest {
 impl Harness {
     fn watch(&mut self, key: &'static str) -> CallId {
         self.call(WATCH, &create(key))
+    }
+
+    /// Returns a stream that has received the first part of a large response for revision 202.
+    fn watch_bulk_delete(&mut self) -> CallId {
+        for key in 0..200 {
+            self.ok::<PutResponse>(
+                PUT,
+                &PutRequest { key: format!("k{key}").into(), value: vec![7; 3_000].into(), ..Default::default() },
+            );
+        }
+        let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+        self.ok::<DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", &all);
+        let watch = WatchCreateRequest {
+            key: all.key,
+            range_end: all.range_end,
+            start_revision: 202,
+            prev_kv: true,
+            ..Default::default()
+        };
+        let call = self.call(WATCH, &request(RequestUnion::CreateRequest(watch)));
+        self.frontend.settle();
+        assert_eq!(self.received(call), [(0, 201, vec![])]);
+        assert!((200_000..300_000).contains(&self.frontend.response(call).partial.len()));
+        call
+    }
+
+    /// Fences the member because its state differs from the majority's.
+    fn diverge(&mut self) {
+        let diverged = Published { divergences: 1, fenced: true, ..(*self.node.published()).clone() };
+        self.node.0.borrow_mut().published = Arc::new(diverged);
+        self.frontend.tick(10_000);
     }
 
     /// Takes the new responses of a stream, each as its watch ID, header revision and event revisions.
@@ -185,17 +217,45 @@ fn a_stream_ends_after_a_repair_between_two_ticks() {
 }
 
 #[test]
-fn watchers_of_a_diverged_state_are_canceled_instead_of_resumed() {
+fn w22_watchers_of_a_diverged_state_end_as_compacted() {
     let mut harness = Harness::new();
     let call = harness.watch("a");
+    harness.put("a", "1");
     harness.received(call);
-    let mut diverged = (*harness.node.published()).clone();
-    diverged.divergences = 1;
-    harness.node.0.borrow_mut().published = Arc::new(diverged);
-    harness.watch("a");
+    harness.diverge();
     let response = WatchResponse::decode(harness.frontend.take_messages(call).remove(0)).expect("a response");
     assert!(response.canceled && response.cancel_reason.ends_with("corrupt cluster"), "{response:?}");
-    assert_eq!(harness.frontend.response(call).status, Some(Error::Unhealthy.into()));
+    assert_eq!((response.compact_revision, response.header.expect("a header").revision), (3, 2));
+    assert_eq!(harness.frontend.response(call).status, Some(other(Code::Unavailable, Error::Corrupt.row().1)));
+}
+
+#[test]
+fn w22_a_large_response_does_not_hide_a_divergence() {
+    let mut harness = Harness::new();
+    let call = harness.watch_bulk_delete();
+    harness.diverge();
+    for _ in 0..2 {
+        assert_eq!(harness.frontend.response(call).status, None);
+        harness.frontend.tick(10_000);
+        harness.frontend.drained(call);
+        harness.turn();
+        harness.frontend.settle();
+    }
+    let last = harness.frontend.take_messages(call).pop().expect("responses");
+    assert_eq!(WatchResponse::decode(last).expect("a response").compact_revision, 203);
+    assert!(harness.frontend.response(call).status.is_some());
+}
+
+#[test]
+fn w9_a_compaction_in_the_same_batch_keeps_the_previous_pair() {
+    let mut harness = Harness::new();
+    harness.put("a", "1");
+    let watch = WatchCreateRequest { key: "a".into(), prev_kv: true, ..Default::default() };
+    let call = harness.call(WATCH, &request(RequestUnion::CreateRequest(watch)));
+    harness.frontend.call(DELETE, &DeleteRangeRequest { key: "a".into(), ..Default::default() });
+    harness.ok::<CompactionResponse>(COMPACT, &CompactionRequest { revision: 3, physical: true });
+    let response = WatchResponse::decode(harness.frontend.take_messages(call).remove(1)).expect("a response");
+    assert_eq!(response.events[0].prev_kv.as_ref().expect("a previous pair").value, "1");
 }
 
 #[test]
@@ -251,25 +311,7 @@ impl Message for Unfinished {
 #[test]
 fn a_bulk_delete_reaches_a_watcher_in_parts() {
     let mut harness = Harness::new();
-    for key in 0..200 {
-        harness.ok::<PutResponse>(
-            PUT,
-            &PutRequest { key: format!("k{key}").into(), value: vec![7; 3_000].into(), ..Default::default() },
-        );
-    }
-    let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
-    harness.ok::<DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", &all);
-    let watch = WatchCreateRequest {
-        key: all.key,
-        range_end: all.range_end,
-        start_revision: 202,
-        prev_kv: true,
-        ..Default::default()
-    };
-    let call = harness.call(WATCH, &request(RequestUnion::CreateRequest(watch)));
-    harness.frontend.settle();
-    assert_eq!(harness.received(call), [(0, 201, vec![])]);
-    assert!((200_000..300_000).contains(&harness.frontend.response(call).partial.len()));
+    let call = harness.watch_bulk_delete();
     harness.frontend.send(call, &create("a"));
     harness.turn();
     assert_eq!(harness.received(call), []);

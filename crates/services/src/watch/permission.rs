@@ -19,6 +19,27 @@ pub(super) struct Subscriber {
     account: Option<Account>,
 }
 
+/// The identity of a stream's client after users or roles have changed.
+pub(super) enum Standing {
+    User(User),
+    Deleted,
+    /// The stream's credentials identify no user, but a new login may.
+    MustLogIn(Error),
+}
+
+impl Standing {
+    /// Returns the error if the client may not watch these keys.
+    pub(super) fn denial(&self, auth: &AuthStore, key: &[u8], range_end: &[u8]) -> Option<Error> {
+        match self {
+            Standing::User(user) => {
+                auth.check(user.identity(auth), Requirement::Read { key, range_end }).err().map(Error::from)
+            }
+            Standing::Deleted => Some(Error::PermissionDenied),
+            Standing::MustLogIn(error) => Some(*error),
+        }
+    }
+}
+
 impl Subscriber {
     pub(super) fn new(caller: Caller) -> Subscriber {
         Subscriber { caller, account: None }
@@ -37,33 +58,29 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Returns whether it is unknown if the user still exists, so that only a new login can tell.
-    pub(super) fn must_log_in(&self, auth: &AuthStore) -> bool {
-        self.account.as_ref().is_some_and(|account| auth.account_state(account) == AccountState::Unknown)
+    pub(super) fn is_clientv3(&self) -> bool {
+        self.caller.is_clientv3
     }
 
-    /// Returns a function from an existing watcher's key and range end to the reason for canceling it, if there is one.
-    /// Call this only while auth is enabled.
-    pub(super) fn denial<'a, N: NodeAccess>(
-        &mut self,
-        cx: &'a Context<N>,
-    ) -> impl Fn(&[u8], &[u8]) -> Option<String> + use<'a, N> {
+    pub(super) fn has_logged_in(&self) -> bool {
+        self.account.is_some()
+    }
+
+    /// Returns the auth revision of the client's token, if that is signed.
+    pub(super) fn token_revision<N: NodeAccess>(&self, cx: &Context<N>) -> Option<u64> {
+        cx.logins.claimed_revision(self.caller.token()?)
+    }
+
+    /// Returns the user whose permissions apply to the existing watchers. Call this only while auth is enabled.
+    pub(super) fn standing<N: NodeAccess>(&mut self, cx: &Context<N>) -> Standing {
         let auth = &cx.published.auth;
-        let name = match &self.account {
+        let name = match self.account.as_ref().map(|account| (account.name(), auth.account_state(account))) {
             None => self.log_in(cx, Requirement::Login),
-            Some(account) if auth.account_state(account) == AccountState::Exists => {
-                Ok(self.remember(auth, Arc::clone(account.name())))
-            }
-            Some(_) => Err(Error::PermissionDenied),
+            Some((name, AccountState::Exists)) => Ok(self.remember(auth, Arc::clone(name))),
+            Some((_, AccountState::Unknown)) => Err(Error::InvalidAuthToken),
+            Some((_, AccountState::Deleted)) => return Standing::Deleted,
         };
-        let user = name.map(|name| User { name, auth_revision: None });
-        move |key, range_end| {
-            let error = match &user {
-                Ok(user) => auth.check(user.identity(auth), Requirement::Read { key, range_end }).err()?.into(),
-                Err(error) => *error,
-            };
-            Some(rejection(error))
-        }
+        name.map_or_else(Standing::MustLogIn, |name| Standing::User(User { name, auth_revision: None }))
     }
 
     /// Identifies the caller, and remembers its user if it has the permission `need`.

@@ -164,6 +164,21 @@ impl Queue {
         inner.paused
     }
 
+    /// Ends the watch as if its next revision were compacted, so that its reader reloads the keys.
+    pub(super) fn invalidate(&self, reason: &str) {
+        let compact_revision = {
+            let mut inner = lock(&self.inner);
+            inner.fragments = None;
+            inner.request.start_revision
+        };
+        self.push(WatchResponse {
+            canceled: true,
+            compact_revision,
+            cancel_reason: reason.into(),
+            ..Default::default()
+        });
+    }
+
     /// Ends the watch.
     pub(crate) fn end(&self, end: Result<(), Status>) {
         let mut inner = lock(&self.inner);

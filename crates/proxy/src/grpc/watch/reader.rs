@@ -20,8 +20,12 @@ pub(super) struct Reader {
     pub(super) next: i64,
     /// The client would resume after this revision. It is less than `next`.
     pub(super) reported: i64,
+    /// The store's revision at the creation of a watch without a start revision.
+    pub(super) created_at: Option<i64>,
     /// The highest value of `next` before a rewind. A compaction up to this revision does not cancel the watch.
     pub(super) rewound_from: i64,
+    /// The member has rejected the client's token, so the stream is about to end.
+    pub(super) is_rejected: bool,
     /// A response that must wait for a progress response with a lower revision.
     pub(super) held: Option<Fragments>,
 }
@@ -32,6 +36,12 @@ impl Reader {
         if let Some(better) = shares.settle(&self.spec, &self.place, self.next, &self.waker) {
             self.place = better;
         }
+    }
+
+    /// Returns whether clientv3 would resume before `next`. Until its first response, it resumes a watch without a
+    /// start revision at the revision of its creation, not after it.
+    pub(super) fn would_resume_early(&self) -> bool {
+        self.reported + 1 < self.next || self.created_at == Some(self.reported)
     }
 
     /// Continues on a new upstream watch.

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use cetera_etcd::raw::Status;
 use cetera_proto::etcdserverpb::{ResponseHeader, WatchResponse};
+use cetera_proto::watch::is_invalidation;
 use tokio::sync::{Notify, mpsc};
 
 use super::fragments::{Fragments, is_memory_low};
@@ -279,6 +280,12 @@ impl Place {
         let mut state = self.share.lock();
         let needs_room = state.is_full() || state.is_memory_low;
         let State { first, resumed, buffer, cursors, end, next, is_live, .. } = &mut *state;
+        // A reader that lags may have received wrong data too, so it must not continue on another watch.
+        if let Some(End::Canceled(response)) = end
+            && is_invalidation(response)
+        {
+            return Found::End(End::Canceled(Arc::clone(response)));
+        }
         let Some(cursor) = cursors.get_mut(&self.cursor) else { return Found::Evicted };
         if let Some(next) = cursor.rewound.take_if(|_| cursor.next >= *resumed) {
             return Found::Rewound { next };

@@ -1,30 +1,35 @@
 //! Serves one client's Watch stream from upstream watches.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
+use cetera_etcd::Client;
 use cetera_etcd::raw::{Namespace, RetryPolicy, Status};
-use cetera_etcd::{Client, Code};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{
     ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use cetera_proto::services::MethodId;
-use cetera_proto::watch::{DUPLICATE_ID, RESERVED_ID, resumable_revision};
+use cetera_proto::watch::{DUPLICATE_ID, RESERVED_ID, is_invalidation};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
+use super::ending::{before, cancellation, interruption, must_log_in, outdated_login};
 use super::progress::Progress;
 use super::reader::Reader;
 use super::share::{End, Found, Place, Waker, header};
 use super::{NO_ID, Shares, Spec, upstream};
 use crate::grpc::answers::ResponseWriter;
-use crate::grpc::caller::{Caller, LOGIN_ERRORS, Retry};
+use crate::grpc::caller::{Caller, Retry};
 use crate::grpc::message::Requests;
 
 /// The maximum number of requests in flight per stream. Beyond it, the client gets backpressure.
 const QUEUED_MAX: usize = 128;
 /// The number of responses that one watch may send before the others get a turn.
 const TURN_RESPONSES: usize = 16;
+/// How long an interrupted stream waits for its watches to reach the store's revision.
+const ANCHOR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves the stream until it fails.
 pub(in crate::grpc) async fn serve(
@@ -48,6 +53,7 @@ pub(in crate::grpc) async fn serve(
         next_id: 0,
         header: ResponseHeader::default(),
         progress: Progress::default(),
+        interruption: None,
     };
     let mut is_finished = false;
     loop {
@@ -62,6 +68,12 @@ pub(in crate::grpc) async fn serve(
             Some(key) = woken.recv() => stream.pass_on(key).await?,
         }
         stream.run_queue().await?;
+        if let Some(status) = stream.interruption.take() {
+            if caller.is_clientv3 {
+                stream.anchor(&mut woken).await?;
+            }
+            return Err(status);
+        }
         stream.send_progress().await?;
     }
 }
@@ -84,6 +96,8 @@ struct Stream<'a> {
     /// The header with the highest revision so far.
     header: ResponseHeader,
     progress: Progress,
+    /// The status that ends the stream and makes the client resume.
+    interruption: Option<Status>,
 }
 
 enum Queued {
@@ -135,11 +149,17 @@ impl Stream<'_> {
 
     /// Completes requests, up to the first creation that is still pending.
     async fn run_queue(&mut self) -> Result<(), Status> {
-        while let Some(queued) = self.queue.pop_front() {
+        while self.interruption.is_none()
+            && let Some(queued) = self.queue.pop_front()
+        {
             match queued {
                 Queued::Create(creation) => match creation.place.creation() {
                     Some(Ok(header)) => self.create(creation, header).await?,
                     Some(Err(End::Canceled(rejection))) => {
+                        self.interruption = outdated_login(self.caller, creation.start_revision, &rejection);
+                        if self.interruption.is_some() {
+                            break;
+                        }
                         let header = rejection.header.map(|header| before(header, creation.start_revision));
                         self.answers.send(&WatchResponse { header, ..(*rejection).clone() }).await?;
                     }
@@ -176,7 +196,19 @@ impl Stream<'_> {
         self.observe(header);
         let (key, next) = (waker.reader, if start_revision == 0 { header.revision + 1 } else { start_revision });
         self.keys.insert(id, key);
-        let mut reader = Reader { id, spec, place, waker, next, reported: next - 1, rewound_from: 0, held: None };
+        let (reported, created_at) = (next - 1, (start_revision == 0).then_some(header.revision));
+        let mut reader = Reader {
+            id,
+            spec,
+            place,
+            waker,
+            next,
+            reported,
+            created_at,
+            rewound_from: 0,
+            is_rejected: false,
+            held: None,
+        };
         if start_revision == 0 {
             reader.settle(self.shares);
         }
@@ -194,13 +226,16 @@ impl Stream<'_> {
 
     /// Reads the revision of the connection's member, which includes the client's own writes. An empty transaction
     /// needs neither a quorum nor a token.
-    async fn request_progress(&mut self) -> Result<(), Status> {
+    async fn store_header(&self) -> Option<ResponseHeader> {
         let read = |client: Client| async move {
             client.call_raw::<_, TxnResponse>(MethodId::Txn, RetryPolicy::No, &TxnRequest::default()).await
         };
+        self.caller.anonymous().call(Retry::Read, read).await.ok()?.0.header
+    }
+
+    async fn request_progress(&mut self) -> Result<(), Status> {
         // A member may ignore a progress request too, so a failure need not end the stream.
-        if let Ok((TxnResponse { header: Some(header), .. }, _)) = self.caller.anonymous().call(Retry::Read, read).await
-        {
+        if let Some(header) = self.store_header().await {
             // Earlier headers may predate a restore.
             let revisions = self.readers.values().map(|reader| reader.place.share.lock().revision);
             self.header = ResponseHeader { revision: revisions.fold(header.revision, i64::max), ..header };
@@ -213,6 +248,33 @@ impl Stream<'_> {
         while let Some(revision) = self.progress.due(&mut self.readers, self.header.revision) {
             let header = Some(ResponseHeader { revision, ..self.header });
             self.answers.send(&WatchResponse { header, watch_id: NO_ID, ..Default::default() }).await?;
+        }
+        Ok(())
+    }
+
+    /// Tells clientv3 how far each watch has come, before the stream fails and the client resumes. It could otherwise
+    /// resume at a compacted revision, or receive a change from before a watch was created.
+    async fn anchor(&mut self, woken: &mut mpsc::UnboundedReceiver<u64>) -> Result<(), Status> {
+        let deadline = Instant::now() + ANCHOR_TIMEOUT;
+        let goal = timeout_at(deadline, self.store_header()).await.ok().flatten().map_or(0, |header| header.revision);
+        self.progress = Progress::default();
+        for reader in self.readers.values() {
+            reader.place.share.want(goal);
+            reader.waker.wake();
+        }
+        let mut awaited: HashSet<u64> = self.readers.keys().copied().collect();
+        while !awaited.is_empty()
+            && Instant::now() < deadline
+            && let Ok(Some(key)) = timeout_at(deadline, woken.recv()).await
+        {
+            self.pass_on(key).await?;
+            if self.readers.get(&key).is_none_or(|reader| reader.next > goal || reader.is_rejected) {
+                awaited.remove(&key);
+            }
+        }
+        for reader in self.readers.values().filter(|reader| reader.would_resume_early()) {
+            let header = Some(ResponseHeader { revision: reader.next - 1, ..self.header });
+            self.answers.send(&WatchResponse { header, watch_id: reader.id, ..Default::default() }).await?;
         }
         Ok(())
     }
@@ -260,7 +322,8 @@ impl Stream<'_> {
                 }
                 // The shared watch was behind this reader, whose own events may still exist.
                 Found::End(End::Canceled(end))
-                    if (1..=reader.next.max(reader.rewound_from)).contains(&end.compact_revision) =>
+                    if !is_invalidation(&end)
+                        && (1..=reader.next.max(reader.rewound_from)).contains(&end.compact_revision) =>
                 {
                     reader.next = reader.next.max(end.compact_revision);
                     reader.restart(self.caller);
@@ -268,9 +331,16 @@ impl Stream<'_> {
                 Found::Rewound { next } => reader.rewind(next, self.caller),
                 Found::Evicted => reader.restart(self.caller),
                 Found::End(End::Canceled(end)) => {
-                    let response = canceled(reader, &end)?;
-                    self.remove(key);
-                    self.answers.send(&response).await?;
+                    let response = cancellation(reader.id, reader.next, &end);
+                    // After a login, this watch may resume too.
+                    reader.is_rejected = must_log_in(&end);
+                    if !reader.is_rejected {
+                        self.remove(key);
+                    }
+                    match interruption(self.caller, &end) {
+                        Some(status) => _ = self.interruption.get_or_insert(status),
+                        None => self.answers.send(&response).await?,
+                    }
                 }
                 Found::End(End::Failed(status)) => return Err(status),
             }
@@ -280,24 +350,5 @@ impl Stream<'_> {
             self.progress.update(key, reader);
         }
         Ok(())
-    }
-}
-
-/// Returns a header after which a client that needs the events from `next` on can resume (W-11).
-fn before(header: ResponseHeader, next: i64) -> ResponseHeader {
-    ResponseHeader { revision: resumable_revision(header.revision, next), ..header }
-}
-
-/// Builds the response for an established watch that a member has canceled or refused to resume.
-///
-/// If the token is the reason, the stream fails as if its member had: after `Unavailable`, clients log in again and
-/// resume all watches, whereas they give up on a canceled watch or any other code.
-fn canceled(reader: &Reader, end: &WatchResponse) -> Result<WatchResponse, Status> {
-    match LOGIN_ERRORS.into_iter().find(|error| end.cancel_reason.ends_with(error)) {
-        Some(error) => Err(Status::new(Code::Unavailable, error)),
-        None => {
-            let header = end.header.map(|header| before(header, reader.next));
-            Ok(WatchResponse { header, watch_id: reader.id, created: false, ..end.clone() })
-        }
     }
 }

@@ -8,7 +8,7 @@ use crate::hub::loads::MISSES_MAX;
 impl World {
     /// Runs until no work remains. Carries out each load if `is_loaded`, and otherwise only reports it as finished.
     /// Returns the number of loads.
-    fn settle_with_loads(&mut self, is_loaded: bool) -> usize {
+    pub(super) fn settle_with_loads(&mut self, is_loaded: bool) -> usize {
         for loads in 0..100_000 {
             self.settle();
             let Some(records) = self.hub.begin_load() else { return loads };

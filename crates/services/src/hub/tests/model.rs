@@ -387,7 +387,7 @@ impl Model {
                 for event in &response.events {
                     let mut expected = watched.peek(&self.changes).expect("a change the model has too").clone();
                     let is_compacted = revision_of(&expected) - 1 < compacted;
-                    if !watched.create.prev_kv || (is_compacted && (is_prompt || event.prev_kv.is_none())) {
+                    if !watched.create.prev_kv || (is_compacted && event.prev_kv.is_none()) {
                         expected.prev_kv = None;
                     }
                     assert_eq!(*event, expected, "watcher {} of {stream:?}", response.watch_id);

@@ -5,6 +5,7 @@ use cetera_proto::v3lockpb::LockRequest;
 use cetera_state::auth::AuthStore;
 
 use super::*;
+use crate::status::{Code, other};
 
 const REVOKE_ROLE: &str = "/etcdserverpb.Auth/UserRevokeRole";
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
@@ -13,7 +14,20 @@ fn revoke_role() -> AuthUserRevokeRoleRequest {
     AuthUserRevokeRoleRequest { name: "alice".into(), role: "as".into() }
 }
 
+fn clientv3(metadata: CallMetadata) -> CallMetadata {
+    CallMetadata { is_clientv3: true, ..metadata }
+}
+
+/// Returns the status after which clients log in again and resume.
+fn retry(error: Error) -> Option<Status> {
+    Some(other(Code::Unavailable, error.row().1))
+}
+
 impl Harness {
+    fn status_of(&self, call: CallId) -> Option<Status> {
+        self.frontend.response(call).status.clone()
+    }
+
     /// Opens a stream with a watcher for each key and range end.
     fn watch_as(&mut self, metadata: &CallMetadata, ranges: &[(&'static str, &'static str)]) -> CallId {
         let call = self.frontend.open("/etcdserverpb.Watch/Watch", metadata.clone());
@@ -122,15 +136,63 @@ fn a_watch_outlives_its_token() {
 }
 
 #[test]
-fn enabling_auth_cancels_the_watches_that_it_does_not_permit() {
+fn enabling_auth_makes_anonymous_clients_log_in_and_cancels_the_watches_that_it_does_not_permit() {
     let mut harness = Harness::new();
     let calls = [anonymous(), certificate(Some("bob")), certificate(Some("alice"))]
         .map(|who| harness.watch_as(&who, &[("a", "")]));
+    let observer = harness.call("/v3electionpb.Election/Observe", &LeaderRequest { name: "a".into() });
     let mut harness = Harness::enable_auth(harness);
     let root = harness.log_in("root");
     harness.put_as(&root, "a");
-    let nameless = "rpc error: code = InvalidArgument desc = etcdserver: user name is empty";
-    assert_eq!(calls.map(|call| harness.news(call)), [nameless, DENIED, "1"].map(|what| [(0, what.to_string())]));
+    assert_eq!(calls.map(|call| harness.news(call)), [vec![], vec![(0, DENIED.into())], vec![(0, "1".into())]]);
+    assert_eq!(calls.map(|call| harness.status_of(call)), [retry(Error::UserEmpty), None, None]);
+    assert_eq!(harness.status_of(observer), retry(Error::UserEmpty));
+}
+
+#[test]
+fn clientv3_resumes_after_a_revocation_and_gets_progress_only_where_it_needs_it() {
+    let mut harness = Harness::with_users();
+    let [root, alice] = ["root", "alice"].map(|name| harness.log_in(name));
+    let grant = AuthUserGrantRoleRequest { user: "alice".into(), role: "c".into() };
+    harness.call_as(&root, "/etcdserverpb.Auth/UserGrantRole", &grant);
+    harness.put_as(&root, "a");
+    let alice = clientv3(alice);
+    let call = harness.watch_as(&alice, &[("c", ""), ("a", ""), ("a1", "")]);
+    let unaffected = harness.watch_as(&alice, &[("a", "")]);
+    harness.call_as(&root, REVOKE_ROLE, &AuthUserRevokeRoleRequest { name: "alice".into(), role: "c".into() });
+    // Watcher 1 would resume at the put that preceded it.
+    assert_eq!(harness.news(call), [(1, "0".into())]);
+    assert_eq!([call, unaffected].map(|call| harness.status_of(call)), [retry(Error::PermissionDenied), None]);
+
+    harness.call_as(&root, "/etcdserverpb.Auth/UserDelete", &AuthUserDeleteRequest { name: "alice".into() });
+    assert_eq!(harness.status_of(unaffected), rejected(Error::PermissionDenied));
+}
+
+#[test]
+fn clientv3_logs_in_again_if_a_signed_token_is_outdated_while_it_resumes() {
+    let mut harness = Harness::with_users().with_signed_tokens();
+    let [root, alice] = ["root", "alice"].map(|name| clientv3(harness.log_in(name)));
+    harness.call_as(&root, ROLE_ADD, &AuthRoleAddRequest { name: "unrelated".into() });
+    let create = WatchCreateRequest { key: "a".into(), start_revision: 2, ..Default::default() };
+    let resume = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    assert_eq!(harness.end(&alice, "/etcdserverpb.Watch/Watch", &resume), retry(Error::AuthOldRevision));
+    // A client that keeps its token must not reconnect forever, so its watcher is rejected instead.
+    harness.node.0.borrow_mut().now_ms += cetera_proto::watch::RELOGIN_MS;
+    assert_eq!(harness.end(&alice, "/etcdserverpb.Watch/Watch", &resume), None);
+}
+
+#[test]
+fn an_observer_whose_token_was_revoked_is_told_to_retry() {
+    let mut harness = Harness::with_users();
+    let alice = harness.log_in("alice");
+    let observer = harness.frontend.open("/v3electionpb.Election/Observe", alice);
+    harness.frontend.send(observer, &LeaderRequest { name: "a".into() });
+    harness.turn();
+    let root = harness.log_in("root");
+    let change = AuthUserChangePasswordRequest { name: "alice".into(), password: "new".into(), ..Default::default() };
+    harness.call_as(&root, "/etcdserverpb.Auth/UserChangePassword", &change);
+    harness.put_as(&root, "a/1");
+    assert_eq!(harness.status_of(observer), retry(Error::InvalidAuthToken));
 }
 
 /// EL-4.
@@ -216,6 +278,6 @@ fn a_snapshot_with_another_password_makes_the_client_reconnect() {
     harness.node.0.borrow_mut().published = Arc::new(published);
     harness.put_as(&root, "c");
     let status = harness.frontend.response(of_alice).status.as_ref().expect("the stream has ended");
-    assert_eq!(status.code, crate::status::Code::Unavailable as u32);
+    assert_eq!(status.code, Code::Unavailable as u32);
     assert_eq!(harness.news(of_bob), [(0, "1".into())]);
 }

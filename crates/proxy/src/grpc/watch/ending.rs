@@ -1,0 +1,56 @@
+//! Decides how a client learns that a member has canceled its watch (W-7, W-22).
+//!
+//! Clients give up on a canceled watch, and clientv3 does not even report the reason. After `Unavailable`, they log in
+//! again and resume all watches of the stream, and report each one that is then rejected.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use cetera_etcd::Code;
+use cetera_etcd::raw::Status;
+use cetera_proto::etcdserverpb::{ResponseHeader, WatchResponse};
+use cetera_proto::watch::{RELOGIN_MS, is_invalidation, reason_message, resumable_revision};
+use tokio::time::Instant;
+
+use crate::grpc::caller::{Caller, LOGIN_ERRORS};
+use crate::grpc::pool::lock;
+
+const OLD_TOKEN: &str = "etcdserver: revision of auth store is old";
+
+/// When a cancellation last made a client log in again.
+static INTERRUPTED_AT: Mutex<Option<Instant>> = Mutex::new(None);
+
+/// Returns the status that ends the stream, if the client must not simply receive the cancellation of a running watch.
+pub(super) fn interruption(caller: &Caller, end: &WatchResponse) -> Option<Status> {
+    if !(must_log_in(end) || (caller.is_clientv3 && end.compact_revision == 0)) {
+        return None;
+    }
+    *lock(&INTERRUPTED_AT) = Some(Instant::now());
+    Some(Status::new(Code::Unavailable, reason_message(&end.cancel_reason)))
+}
+
+/// Returns whether a watch was canceled because of its client's token.
+pub(super) fn must_log_in(end: &WatchResponse) -> bool {
+    LOGIN_ERRORS.contains(&reason_message(&end.cancel_reason))
+}
+
+/// Returns the status that ends the stream, if a watch that is probably resuming was rejected because users or roles
+/// changed again right after its client had logged in.
+pub(super) fn outdated_login(caller: &Caller, start_revision: i64, rejection: &WatchResponse) -> Option<Status> {
+    let is_recent = || lock(&INTERRUPTED_AT).is_some_and(|at| at.elapsed() < Duration::from_millis(RELOGIN_MS));
+    let is_outdated = reason_message(&rejection.cancel_reason) == OLD_TOKEN;
+    (caller.is_clientv3 && start_revision > 0 && is_outdated && is_recent())
+        .then(|| Status::new(Code::Unavailable, OLD_TOKEN))
+}
+
+/// Builds the cancellation of the watch `id`, whose client has all events before the revision `next`.
+pub(super) fn cancellation(id: i64, next: i64, end: &WatchResponse) -> WatchResponse {
+    let compact_revision = if is_invalidation(end) { next } else { end.compact_revision };
+    let header = end.header.map(|header| before(header, next));
+    WatchResponse { header, watch_id: id, created: false, compact_revision, ..end.clone() }
+}
+
+/// Returns a header after which a client that needs the events from `next` on can resume (W-11).
+pub(super) fn before(header: ResponseHeader, next: i64) -> ResponseHeader {
+    ResponseHeader { revision: resumable_revision(header.revision, next), ..header }
+}
