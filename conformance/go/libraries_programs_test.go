@@ -81,7 +81,8 @@ func runPrograms(t *testing.T, d deployment) {
 	lease.finish()
 	lease.first("expired")
 	want(t, "keys of the expired lease", readKeys(t, d.observer, programLeaseKey).Count, 0)
-	want(t, "TTL of the expired lease", must(d.observer.TimeToLive(within(t), clientv3.LeaseID(attached.Kvs[0].Lease)))(t).TTL, -1)
+	expired := must(d.observer.TimeToLive(within(t), clientv3.LeaseID(attached.Kvs[0].Lease)))(t)
+	want(t, "TTL of the expired lease", expired.TTL, -1)
 
 	for _, p := range []*process{watch, op, holder, standby, lease} {
 		if failures := p.lines("error"); len(d.faults) == 0 && len(failures) > 0 {
