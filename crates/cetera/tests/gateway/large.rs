@@ -3,10 +3,66 @@
 use cetera_testbed::process::Place;
 use serde_json::{Value, json};
 
-use super::http::Connection;
-use super::{base64, serving};
+use super::http::{Connection, Messages};
+use super::{base64, serving, serving_with};
 
 const KEYS: usize = 12;
+const VALUE_BYTES: usize = 1_400_000;
+
+/// Puts `keys` large values, starts a watch with each of the `options`, and deletes the keys at one revision.
+fn watch_large_delete<const N: usize>(address: &str, keys: usize, options: [Value; N]) -> [Messages; N] {
+    let connect = || Connection::open(address).expect("it listens");
+    let post = |path: &str, body: &str| assert_eq!(connect().ask(path, &[], body).expect("a response").0, 200);
+    let value = base64(&"v".repeat(VALUE_BYTES));
+    for n in 0..keys {
+        post("POST /v3/kv/put", &format!(r#"{{"key": "{}", "value": "{value}"}}"#, base64(&format!("k/{n}"))));
+    }
+    let watches = options.map(|mut create| {
+        (create["key"], create["range_end"], create["prev_kv"]) =
+            (base64("k/").into(), base64("k0").into(), true.into());
+        let request = json!({"create_request": create}).to_string();
+        let mut watch = connect().stream("POST /v3/watch", &[], &request).expect("a stream");
+        assert_eq!(watch.wait().expect("a response")["result"]["created"], true);
+        watch
+    });
+    post("POST /v3/kv/deleterange", &json!({"key": base64("k/"), "range_end": base64("k0")}).to_string());
+    post("POST /v3/kv/put", &json!({"key": base64("k/after")}).to_string());
+    watches
+}
+
+/// Returns the number of events in the next chunk, which must be exactly one message.
+fn next_events(watch: &mut Messages) -> usize {
+    watch.wait().expect("the chunk is one message")["result"]["events"].as_array().expect("events").len()
+}
+
+/// J-5.
+#[test]
+fn a_large_watch_response_is_one_chunk() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let place = Place::alone().expect("free ports");
+    let address = place.client.clone();
+    let _server = serving(dir.path(), &[place]);
+    // The second client does not read until the first has finished.
+    for mut watch in watch_large_delete(&address, 4, [json!({}), json!({})]) {
+        assert_eq!([next_events(&mut watch), next_events(&mut watch)], [4, 1]);
+    }
+}
+
+/// J-5.
+#[test]
+fn a_watch_response_that_exceeds_the_memory_limit_is_an_error() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let place = Place::alone().expect("free ports");
+    let address = place.client.clone();
+    let _server = serving_with(dir.path(), &[place], &["--memory-limit=64MiB"]);
+    let keys = 32;
+    let [mut whole, mut fragments] = watch_large_delete(&address, keys, [json!({}), json!({"fragment": true})]);
+    let error = whole.wait().expect("the chunk is one message")["error"].take();
+    let message = error["message"].as_str().expect("an error");
+    assert!(error["code"] == 14 && message.contains("--memory-limit") && message.contains("fragment"), "{error}");
+    assert!(whole.wait().is_err());
+    assert!((1..keys).contains(&next_events(&mut fragments)));
+}
 
 #[test]
 fn large_responses_are_complete() {

@@ -15,12 +15,18 @@ use cetera_testbed::process::{Launch, Place, Server, await_ready, notify_socket}
 
 /// Starts members with their data in `dir`, and waits until all of them serve.
 fn serving(dir: &Path, places: &[Place]) -> Vec<Server> {
+    serving_with(dir, places, &[])
+}
+
+/// Like [`serving`], with additional flags.
+fn serving_with(dir: &Path, places: &[Place], flags: &[&str]) -> Vec<Server> {
     let path = dir.join("notify");
     let systemd = notify_socket(&path);
     let start = |place: &Place| {
         let program = Path::new(env!("CARGO_BIN_EXE_cetera"));
         let mut launch = Launch::at(program, &dir.join(&place.name), place.clone()).expect("a directory");
         launch.env.push(("NOTIFY_SOCKET".to_owned(), path.to_str().expect("text").to_owned()));
+        launch.flags.extend(flags.iter().map(|flag| (*flag).to_owned()));
         launch.start().expect("it starts")
     };
     let servers: Vec<Server> = places.iter().map(start).collect();

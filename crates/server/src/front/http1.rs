@@ -2,6 +2,8 @@
 //!
 //! The same service handles the HTTP/2 requests that are not gRPC calls.
 
+mod written;
+
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::future::Future;
@@ -21,6 +23,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use self::written::CountedBody;
+pub(crate) use self::written::Written;
 use super::Frontend;
 use super::abort::Abort;
 
@@ -118,7 +122,8 @@ pub(crate) async fn serve<T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
         async {
             let mut response = response.await;
             abort.replace(response.extensions_mut().remove());
-            Ok::<_, Infallible>(response)
+            let written = response.extensions_mut().remove();
+            Ok::<_, Infallible>(response.map(|body| CountedBody { body, written }))
         }
     });
     let mut builder = hyper::server::conn::http1::Builder::new();

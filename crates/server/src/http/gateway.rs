@@ -3,6 +3,7 @@
 //!
 //! A client that disconnects cancels its call.
 
+mod assembler;
 mod body;
 mod lines;
 mod output;
@@ -17,7 +18,7 @@ use cetera_json_api::{ANSWERED, Call, Metadata, Route, Status, route};
 use cetera_proto::services::Kind;
 use cetera_services::transport::CallMetadata;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, WWW_AUTHENTICATE};
-use http::{Request, Response, StatusCode};
+use http::{Request, Response, StatusCode, Version};
 
 use self::body::Requests;
 use crate::front::Frontend;
@@ -60,6 +61,8 @@ async fn call_service(
     let headers = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
     let metadata = Metadata::of(headers)?;
     let client_info = request.extensions().get::<ClientInfo>().cloned();
+    // Other versions have no chunks.
+    let line_budget = (request.version() == Version::HTTP_11).then_some(&frontend.memory);
     let mut requests = Requests::new(&frontend, call, request.into_body());
     let first = requests.next().await;
     let is_streaming = call.method().kind == Kind::Bidi && first.is_ok();
@@ -75,12 +78,12 @@ async fn call_service(
     }
     let opened = frontend.open_local(call.method(), call_metadata(metadata, client_info.as_ref()), timeout_ms);
     if is_streaming {
-        return Ok(lines::respond(opened, call, first, Some(requests)).await);
+        return Ok(lines::respond(opened, call, first, Some(requests), line_budget).await);
     }
     // An empty body is an empty message.
     let first = first.unwrap_or_default();
     if call.method().kind == Kind::ServerStream {
-        return Ok(lines::respond(opened, call, Some(first), None).await);
+        return Ok(lines::respond(opened, call, Some(first), None, line_budget).await);
     }
     if opened.send(first).await.is_ok() {
         opened.half_close();

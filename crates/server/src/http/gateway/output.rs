@@ -20,6 +20,8 @@ use crate::front::local::{Account, LocalCall, Piece};
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 /// Input that is converted at once. This bounds how far a chunk can exceed its size.
 const STEP_BYTES: usize = 8 << 10;
+/// The input from which the length of a message's JSON is estimated. A large message's first part is not shorter.
+const SAMPLE_BYTES: usize = 8 << 10;
 /// Smaller chunks are not charged, because they cost less than the state of their request.
 const CHARGED_BYTES_MIN: usize = 4 << 10;
 
@@ -33,14 +35,12 @@ pub(super) struct Output {
     opened: Rc<LocalCall>,
     call: Call,
     account: Account,
-    /// A message with up to this much JSON is one chunk, unless memory is low.
-    whole_bytes_max: usize,
-    /// The size at which the current chunk is complete.
-    chunk_bytes: usize,
     /// `None` between messages.
     transcoder: Option<Transcoder>,
     /// The input that is being converted.
     piece: Piece,
+    /// The first piece of the next message, if only its size has been asked for.
+    peeked: Option<Piece>,
     json: Vec<u8>,
     /// Covers `json` while it waits for more input.
     charge: Option<Charge>,
@@ -53,15 +53,14 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn new(opened: Rc<LocalCall>, call: Call, whole_bytes_max: usize) -> Output {
+    pub(super) fn new(opened: Rc<LocalCall>, call: Call) -> Output {
         Output {
             account: opened.account(),
             opened,
             call,
-            whole_bytes_max,
-            chunk_bytes: CHUNK_BYTES,
             transcoder: None,
             piece: Piece::default(),
+            peeked: None,
             json: Vec::new(),
             charge: None,
             is_mid_message: false,
@@ -84,18 +83,23 @@ impl Output {
     /// Returns the next chunk, or `None` after the last. A failure in the middle of a message triggers the
     /// [`abort`](Output::abort) signal instead of returning an error.
     pub(super) fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Chunk>, Status>> {
-        if let Some(sent) = &mut self.sent {
-            let _ = ready!(Pin::new(sent).poll(cx));
-            self.sent = None;
+        let chunk = ready!(self.poll_part(cx));
+        if chunk.is_err() && self.is_mid_message {
+            self.abort.trigger();
+            return Poll::Pending;
         }
+        self.opened.abort_on_failure(&self.abort);
+        Poll::Ready(chunk)
+    }
+
+    /// Like [`poll_chunk`](Output::poll_chunk), but returns every error. Use it if no part of an incomplete message
+    /// reaches the client.
+    pub(super) fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Chunk>, Status>> {
+        ready!(self.poll_sent(cx));
         match self.poll_json(cx) {
             Poll::Ready(Ok(true)) => Poll::Ready(Ok(Some(self.take_chunk(true)))),
             Poll::Ready(Ok(false)) if self.json.is_empty() => Poll::Ready(Ok(None)),
             Poll::Ready(Ok(false)) => Poll::Ready(Ok(Some(self.take_chunk(false)))),
-            Poll::Ready(Err(_)) if self.is_mid_message => {
-                self.abort.trigger();
-                Poll::Pending
-            }
             Poll::Ready(Err(status)) => Poll::Ready(Err(status)),
             Poll::Pending if self.json.is_empty() => Poll::Pending,
             Poll::Pending => {
@@ -103,6 +107,37 @@ impl Output {
                 Poll::Pending
             }
         }
+    }
+
+    /// Waits for the next message and returns the length of its protobuf, or 0 after the last. Call this only between
+    /// messages.
+    pub(super) fn poll_message_len(&mut self, cx: &mut Context<'_>) -> Poll<usize> {
+        ready!(self.poll_sent(cx));
+        if self.peeked.is_none() {
+            self.peeked = ready!(self.opened.poll_piece(cx));
+        }
+        Poll::Ready(self.peeked.as_ref().map_or(0, |piece| piece.data.len() + piece.left))
+    }
+
+    /// Estimates the length of the JSON for the message that [`poll_message_len`](Output::poll_message_len) has found.
+    /// Base64 adds a third, but the names of small events can add several times their size.
+    pub(super) fn estimate_json_len(&self) -> usize {
+        let Some(Piece { data, left, .. }) = &self.peeked else { return 0 };
+        let (len, mut json) = (data.len() + left, Vec::new());
+        if let Some(sample) = data.get(..SAMPLE_BYTES) {
+            // The conversion itself reports a malformed message.
+            let _ = self.call.transcoder(len).push(sample, &mut json);
+        }
+        let estimate = json.len().saturating_mul(len.div_ceil(SAMPLE_BYTES)).max(len + len / 3);
+        estimate.saturating_add(estimate / 8)
+    }
+
+    fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Some(sent) = &mut self.sent {
+            let _ = ready!(Pin::new(sent).poll(cx));
+            self.sent = None;
+        }
+        Poll::Ready(())
     }
 
     /// Converts input until a chunk is complete or the call has ended. Returns whether that completes a message.
@@ -120,7 +155,7 @@ impl Output {
                     return Poll::Ready(Ok(true));
                 }
             }
-            if self.json.len() >= self.chunk_bytes {
+            if self.json.len() >= CHUNK_BYTES {
                 return Poll::Ready(Ok(false));
             }
             if self.piece.data.is_empty() {
@@ -129,19 +164,16 @@ impl Output {
                     self.json.shrink_to_fit();
                     return Poll::Ready(Ok(false));
                 }
-                let Some(piece) = ready!(self.opened.poll_piece(cx)) else {
+                let next = if self.peeked.is_some() { self.peeked.take() } else { ready!(self.opened.poll_piece(cx)) };
+                let Some(piece) = next else {
                     return self.poll_status(cx).map_ok(|()| false);
                 };
                 self.piece = piece;
             }
             let len = self.piece.data.len() + self.piece.left;
-            if self.transcoder.is_none() {
-                let is_whole = len <= self.whole_bytes_max && !self.account.is_low();
-                self.chunk_bytes = if is_whole { self.whole_bytes_max } else { CHUNK_BYTES };
-            }
             if self.json.is_empty() {
                 // Base64 adds a third, and names and numbers usually stay within the rest.
-                self.json.reserve_exact((len / 2 * 3 + 128).min(self.chunk_bytes + 4 * STEP_BYTES));
+                self.json.reserve_exact((len / 2 * 3 + 128).min(CHUNK_BYTES + 4 * STEP_BYTES));
             }
             let step = self.piece.data.split_to(self.piece.data.len().min(STEP_BYTES));
             self.transcoder.get_or_insert_with(|| self.call.transcoder(len)).push(&step, &mut self.json)?;
@@ -161,28 +193,40 @@ impl Output {
             // etcd completes the call before it sends the response, so the timeout never covers the download (J-13).
             self.opened.clear_deadline();
         }
-        self.opened.abort_on_failure(&self.abort);
         self.is_mid_message = !is_last;
-        (self.charge, self.chunk_bytes) = (None, CHUNK_BYTES);
+        self.charge = None;
         let json = std::mem::take(&mut self.json);
         if is_last && json.capacity() < CHARGED_BYTES_MIN {
             return Chunk { json: json.into(), is_last };
         }
-        let mut unsent = Unsent { _charge: self.account.charge(json.capacity()), json, _sent: None };
+        let charge = self.account.charge(json.capacity());
+        let mut unsent = Unsent::new(json, charge);
         self.unsent_bytes += unsent.json.len();
         if !is_last || self.unsent_bytes >= CHUNK_BYTES {
-            let (sender, receiver) = oneshot::channel();
-            (unsent._sent, self.sent, self.unsent_bytes) = (Some(sender), Some(receiver), 0);
+            (self.sent, self.unsent_bytes) = (Some(unsent.on_drop()), 0);
         }
         Chunk { json: Bytes::from_owner(unsent), is_last }
     }
 }
 
 /// A chunk that the transport holds until it has written all of it.
-struct Unsent {
-    json: Vec<u8>,
-    _charge: Charge,
-    _sent: Option<oneshot::Sender<()>>,
+pub(super) struct Unsent {
+    pub(super) json: Vec<u8>,
+    pub(super) charge: Charge,
+    sent: Option<oneshot::Sender<()>>,
+}
+
+impl Unsent {
+    pub(super) fn new(json: Vec<u8>, charge: Charge) -> Unsent {
+        Unsent { json, charge, sent: None }
+    }
+
+    /// Returns a channel that closes when the chunk is dropped.
+    pub(super) fn on_drop(&mut self) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.sent = Some(sender);
+        receiver
+    }
 }
 
 impl AsRef<[u8]> for Unsent {

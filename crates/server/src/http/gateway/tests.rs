@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 use cetera_config::Url;
@@ -17,7 +17,7 @@ use prost::Message as _;
 use tokio_tungstenite::tungstenite::{self, WebSocket};
 
 use super::*;
-use crate::front::http1::{HttpFuture, HttpService, Serving};
+use crate::front::http1::{HttpFuture, HttpService, Serving, Written};
 use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -56,6 +56,8 @@ struct Shared {
     failing_part: AtomicUsize,
     parts: AtomicUsize,
     canceled: AtomicUsize,
+    /// The counter of the last response.
+    written: Mutex<Option<Written>>,
 }
 
 /// Range and Watch send one large message. Put fails all other calls. Status never responds.
@@ -115,14 +117,19 @@ impl Services for Parts {
     fn full(&mut self, _: CallId) {}
 }
 
-struct Gateway;
+struct Gateway(Arc<Shared>);
 
 impl HttpService for Gateway {
     fn respond(&self, frontend: Rc<Frontend>, _: Serving, request: Request<RequestBody>) -> HttpFuture {
         if websocket::is_upgrade(&request) {
             return Box::pin(std::future::ready(websocket::respond(frontend, request, true)));
         }
-        Box::pin(respond(frontend, find(&request).unwrap(), request))
+        let shared = Arc::clone(&self.0);
+        Box::pin(async move {
+            let response = respond(frontend, find(&request).unwrap(), request).await;
+            *shared.written.lock().unwrap() = response.extensions().get().cloned();
+            response
+        })
     }
 }
 
@@ -155,7 +162,7 @@ impl Server {
         let for_thread = Arc::clone(&shared);
         let handlers = move |_| Handlers {
             services: Box::new(Parts { shared: Arc::clone(&for_thread), unsent: HashMap::new() }),
-            http: Rc::new(Gateway),
+            http: Rc::new(Gateway(Arc::clone(&for_thread))),
             observer: Default::default(),
             memory: Arc::clone(&for_thread.memory),
         };
@@ -171,17 +178,16 @@ impl Server {
 
     /// Sends a request over HTTP/1.`minor`, and reads the head of the response.
     fn post(&self, path: &str, minor: u8, headers: &str) -> (String, TcpStream) {
+        read_head(self.send(path, minor, headers))
+    }
+
+    fn send(&self, path: &str, minor: u8, headers: &str) -> TcpStream {
         let mut stream = self.connect();
         let request = format!(
             "POST {path} HTTP/1.{minor}\r\nhost: x\r\nconnection: close\r\n{headers}content-length: 2\r\n\r\n{{}}"
         );
         stream.write_all(request.as_bytes()).unwrap();
-        let (mut head, mut byte) = (String::new(), [0]);
-        while !head.ends_with("\r\n\r\n") {
-            stream.read_exact(&mut byte).unwrap();
-            head.push(byte[0].into());
-        }
-        (head, stream)
+        stream
     }
 
     fn websocket(&self, path: &str) -> WebSocket<TcpStream> {
@@ -207,6 +213,15 @@ fn wait_until(condition: impl Fn() -> bool) {
         assert!(start.elapsed() < TIMEOUT, "timed out");
         std::thread::sleep(Duration::from_millis(1));
     }
+}
+
+fn read_head(mut stream: TcpStream) -> (String, TcpStream) {
+    let (mut head, mut byte) = (String::new(), [0]);
+    while !head.ends_with("\r\n\r\n") {
+        stream.read_exact(&mut byte).unwrap();
+        head.push(byte[0].into());
+    }
+    (head, stream)
 }
 
 fn read_all(mut stream: TcpStream) -> Result<Vec<u8>, ErrorKind> {
@@ -239,13 +254,39 @@ fn large_responses_arrive_over_http1_and_websocket() {
     wait_until(|| server.used() == 0);
 }
 
+/// J-5.
 #[test]
-fn a_line_is_split_while_memory_is_tight() {
+fn a_line_waits_for_memory_and_is_never_split() {
     let server = Server::start();
-    let _others = server.shared.memory.charge(Category::Streams, 1 << 30);
-    let body = read_all(server.post(WATCH, 1, "").1).unwrap();
-    assert!(chunks(&body).iter().all(|chunk| chunk.len() < 2 * output::CHUNK_BYTES));
-    assert!(chunks(&body).concat() == expected(WATCH));
+    let mut others = server.shared.memory.charge(Category::Streams, 1 << 30);
+    assert!(read_all(server.post(WATCH, 0, "").1).unwrap() == expected(WATCH), "HTTP/1.0 needs no whole line");
+    let parts = server.shared.parts.load(SeqCst);
+    let stream = server.send(WATCH, 1, "");
+    wait_until(|| server.shared.parts.load(SeqCst) > parts);
+    assert!(server.post("/v3/maintenance/status", 1, "grpc-timeout: 1m\r\n").0.contains(" 504 "));
+    assert_eq!(server.shared.parts.load(SeqCst), parts + 1);
+    // Memory stays low.
+    others.resize(300 << 20);
+    let body = read_all(read_head(stream).1).unwrap();
+    assert!(chunks(&body) == [&expected(WATCH)]);
+}
+
+#[test]
+fn the_progress_of_a_slow_client_is_visible_within_a_chunk() {
+    let (server, len) = (Server::start(), expected(WATCH).len());
+    let mut stream = server.post(WATCH, 1, "").1;
+    let written = server.shared.written.lock().unwrap().take().unwrap();
+    // A fixed size keeps the kernel from growing the buffer until it holds the whole line.
+    socket2::SockRef::from(&stream).set_recv_buffer_size(128 << 10).unwrap();
+    // The frontend has filled the socket once it responds to another request.
+    assert!(server.post("/v3/maintenance/status", 1, "grpc-timeout: 1m\r\n").0.contains(" 504 "));
+    written.take();
+    while written.take() == 0 {
+        stream.read_exact(&mut [0; 4 << 10]).unwrap();
+    }
+    assert!(server.used() >= len, "the line is charged until it is sent");
+    read_all(stream).unwrap();
+    wait_until(|| server.used() == 0);
 }
 
 /// J-13.
@@ -282,7 +323,7 @@ fn an_error_before_the_first_chunk_is_reported() {
     // The line has begun, but none of it has been sent.
     let server = Server::start();
     server.shared.failing_part.store(5, SeqCst);
-    assert_eq!(read_all(server.post(WATCH, 0, "").1).unwrap(), b"{\"error\":{\"code\":15}}\n");
+    assert_eq!(chunks(&read_all(server.post(WATCH, 1, "").1).unwrap()), [b"{\"error\":{\"code\":15}}\n"]);
 }
 
 #[test]

@@ -12,13 +12,13 @@ use http::{Response, StatusCode};
 use hyper::body::Frame;
 
 use super::json;
-use super::output::{CHUNK_BYTES, Chunk, Output};
+use super::output::{Chunk, Output};
 use crate::front::http1::{Body, full};
 use crate::front::local::LocalCall;
 
 /// Waits for the first chunk before sending headers, because an early error determines the HTTP status.
 pub(super) async fn respond(opened: LocalCall, call: Call) -> Result<Response<Body>, Status> {
-    let mut output = Output::new(Rc::new(opened), call, CHUNK_BYTES);
+    let mut output = Output::new(Rc::new(opened), call);
     Ok(match poll_fn(|cx| output.poll_chunk(cx)).await? {
         None => json(StatusCode::OK, true, full(call.response(&[])?)),
         Some(chunk) if chunk.is_last => json(StatusCode::OK, true, full(chunk.json)),

@@ -24,7 +24,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 
-use super::output::{CHUNK_BYTES, Chunk, Output};
+use super::output::{Chunk, Output};
 use super::{call_metadata, error_response, value_max};
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, RequestBody, full};
@@ -100,7 +100,7 @@ where
 {
     let (mut sink, mut source) = socket.split();
     let opened = Rc::new(opened);
-    let mut output = Output::new(Rc::clone(&opened), call, CHUNK_BYTES);
+    let mut output = Output::new(Rc::clone(&opened), call);
     let abort = output.abort();
     let ended = {
         let receiving = pin!(receive_requests(&opened, call, &mut source, values));
