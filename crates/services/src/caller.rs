@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cetera_state::auth::{AuthStore, Identity};
+use cetera_state::auth::{Account, AuthStore, Identity};
 
 use crate::transport::{CallMetadata, PeerIdentity};
 
@@ -23,12 +23,14 @@ pub(crate) struct Caller {
 #[derive(Copy, Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct ClientId(usize);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Credentials {
     /// The token, as sent (G-8).
     token: Option<Bytes>,
     /// The connection's peer, if the client presented a certificate with a common name.
     peer: Option<Arc<PeerIdentity>>,
+    /// The user that the token has identified, for an RPC that may outlive it.
+    account: Option<Account>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,7 +53,8 @@ impl Caller {
         let client = ClientId(peer.as_ref().map_or(0, |peer| Arc::as_ptr(peer).addr()));
         let peer = peer.filter(|peer| peer.common_name.is_some());
         let shows = token.is_some() || peer.is_some();
-        Caller { is_internal, is_clientv3, client, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
+        let credentials = shows.then(|| Arc::new(Credentials { token, peer, account: None }));
+        Caller { is_internal, is_clientv3, client, credentials }
     }
 
     pub(crate) fn internal() -> Caller {
@@ -64,6 +67,17 @@ impl Caller {
 
     pub(crate) fn token(&self) -> Option<&str> {
         Some(token_text(self.credentials.as_ref()?.token.as_deref()?))
+    }
+
+    pub(crate) fn account(&self) -> Option<&Account> {
+        self.credentials.as_ref()?.account.as_ref()
+    }
+
+    /// Does nothing if the caller presents no credentials.
+    pub(crate) fn set_account(&mut self, account: Account) {
+        if let Some(credentials) = &mut self.credentials {
+            Arc::make_mut(credentials).account = Some(account);
+        }
     }
 
     pub(crate) fn common_name(&self) -> Option<&str> {

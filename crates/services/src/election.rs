@@ -49,7 +49,7 @@ impl Default for Election {
 }
 
 impl<N: NodeAccess> Service<N> for Election {
-    fn request(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> CallResult {
+    fn request(&mut self, cx: &mut Context<N>, mut call: Call, body: Bytes) -> CallResult {
         match call.method.id {
             MethodId::Campaign => {
                 let CampaignRequest { name, lease, value } = decode(body)?;
@@ -74,6 +74,7 @@ impl<N: NodeAccess> Service<N> for Election {
             }
             MethodId::Observe => {
                 let LeaderRequest { name } = decode_of_stream(body)?;
+                cx.bind_to_user(&mut call.caller);
                 self.observers.begin(cx, call, &name);
             }
             _ => return Err(unimplemented(call.method)),

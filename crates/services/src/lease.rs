@@ -93,6 +93,7 @@ impl<N: NodeAccess> Service<N> for Lease {
         }
         let slot = self.next_renewal;
         let ticket = Ticket { frontend: cx.frontend, slot };
+        cx.bind_to_user(&mut stream.caller);
         let is_checked = match check(cx, &stream.caller, ticket, LeaseAccess::Renew(lease)) {
             Ok(is_checked) => is_checked,
             Err(error) => return self.end(cx, call, error.into()),

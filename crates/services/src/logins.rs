@@ -125,6 +125,13 @@ impl Logins {
         if is_revoked { Err(Error::AuthOldRevision) } else { Ok(user) }
     }
 
+    /// Counts as a use of a simple token, which resets its TTL unless it has expired.
+    pub(crate) fn touch(&self, token: &str, now_ms: u64) {
+        if matches!(self.tokens, Tokens::Simple) {
+            self.simple.read().unwrap_or_else(PoisonError::into_inner).user_of(token, now_ms);
+        }
+    }
+
     /// Returns the auth revision that a signed token claims, without verifying the token.
     pub(crate) fn claimed_revision(&self, token: &str) -> Option<u64> {
         let Tokens::Signed { method, .. } = &self.tokens else { return None };

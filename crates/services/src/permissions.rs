@@ -2,7 +2,8 @@
 //! is permitted and credentials are ignored.
 //!
 //! As in etcd, a token is validated only at the point where a user is needed. A client whose token has expired must be
-//! able to request a new one, and a read is authorized against the same state that serves it.
+//! able to request a new one, and a read is authorized against the same state that serves it. An RPC that stays
+//! open indefinitely is bound to its user, so that it outlives its token.
 
 use std::sync::Arc;
 
@@ -67,15 +68,36 @@ impl<N: NodeAccess> Context<N> {
     /// Identifies the user of an RPC by its token or, if it has none, by its client certificate. Call this only
     /// while auth is enabled.
     pub(crate) fn identify(&self, caller: &Caller) -> Result<User, Error> {
-        if let Some(token) = caller.token() {
-            return self.logins.user_of(token, &self.published.auth, self.node.now_ms(), || self.node.unix_ms());
-        }
         let just_now = |name: &str| User { name: Arc::from(name), auth_revision: None };
+        if let Some(token) = caller.token() {
+            let (auth, now_ms) = (&self.published.auth, self.node.now_ms());
+            let Some(account) = caller.account().filter(|account| auth.has_same_password(account)) else {
+                return self.logins.user_of(token, auth, now_ms, || self.node.unix_ms());
+            };
+            // The client may use the token for other RPCs too.
+            self.logins.touch(token, now_ms);
+            return Ok(just_now(account.name()));
+        }
         Ok(match caller.common_name() {
             Some(name) if self.logins.certificates && !name.is_empty() => just_now(name),
             _ if caller.is_internal => just_now(ROOT),
             _ => User { name: Arc::default(), auth_revision: Some(Identity::ANONYMOUS.revision) },
         })
+    }
+
+    /// Binds a caller to the user of its token, if that token can access keys now. The caller then has the user's
+    /// current permissions until the password changes or the user is deleted, even after the token has expired or its
+    /// auth revision has become old.
+    pub(crate) fn bind_to_user(&self, caller: &mut Caller) {
+        let auth = &self.published.auth;
+        if auth.is_enabled()
+            && caller.token().is_some()
+            && caller.account().is_none()
+            && let Ok(user) = self.identify(caller)
+            && user.identity(auth).revision == auth.revision()
+        {
+            caller.set_account(auth.account(user.name));
+        }
     }
 
     /// Returns whether the caller presents only a verified certificate without a common name. Such a caller is

@@ -8,6 +8,8 @@
 //! retry of a client that lost its connection. Each RPC therefore writes the key, even if it already exists, and
 //! deletes it only if it is unchanged since that write. A deletion that fails, for example because there is no leader,
 //! is retried. As a last resort, the key disappears when its lease expires.
+//!
+//! Invariant: a waiter reaches the front only if its user could still join the queue. Its token may expire.
 
 mod requests;
 
@@ -23,6 +25,8 @@ use cetera_proto::etcdserverpb::{
     WatchCreateRequest, WatchRequest, WatchResponse, response_op,
 };
 use cetera_proto::services::{MethodId, ServiceId};
+use cetera_proto::watch::reason_message;
+use cetera_state::auth::Requirement;
 use prost::Message;
 
 pub(crate) use self::requests::{compare, delete, oldest, prefix_of, put, range_end_of, read};
@@ -58,6 +62,8 @@ pub(crate) struct WaitQueue {
     /// the response.
     recently_acquired: VecDeque<(u32, CallId, Waiter)>,
     ticks: u32,
+    /// Whether auth was enabled, and the auth revision, when the permissions of all waiters were last checked.
+    checked_auth: (bool, u64),
     /// Maps a waiter's internal RPC to the client's RPC.
     client_calls: IdMap<CallId>,
     /// Cleanup requests in flight, keyed by internal RPC.
@@ -143,6 +149,7 @@ impl WaitQueue {
             waiters: IdMap::default(),
             recently_acquired: VecDeque::new(),
             ticks: 0,
+            checked_auth: (false, 0),
             client_calls: IdMap::default(),
             cleanups_in_flight: IdMap::default(),
             cleanup_retries: Vec::new(),
@@ -166,6 +173,7 @@ impl WaitQueue {
             stage: Stage::Granting,
             internal_call: call.id,
         };
+        cx.bind_to_user(&mut waiter.caller);
         cx.stream(call.id, self.service);
         waiter.internal_call = if is_own_lease {
             let grant = LeaseGrantRequest { ttl: SESSION_TTL, id: lease };
@@ -191,9 +199,10 @@ impl WaitQueue {
         // Ignore the final status of an internal RPC whose response has already been handled.
         let call = *self.client_calls.get(&internal_call)?;
         let waiter = self.waiters.get_mut(&call).expect("an internal RPC belongs to a queued waiter");
-        let progress = match output {
-            CallOutput::Message(body) => waiter.advance(cx, self.service, &body),
-            CallOutput::End(status) => Err(Some(status)),
+        let progress = match (waiter.check_permissions(cx), output) {
+            (Err(error), _) => Err(Some(error.into())),
+            (Ok(()), CallOutput::Message(body)) => waiter.advance(cx, self.service, &body),
+            (Ok(()), CallOutput::End(status)) => Err(Some(status)),
         };
         if waiter.internal_call != internal_call {
             self.client_calls.remove(&internal_call);
@@ -228,7 +237,8 @@ impl WaitQueue {
         self.remove(cx, &waiter);
     }
 
-    /// Expires old entries of `recently_acquired` and retries failed cleanups.
+    /// Expires old entries of `recently_acquired`, retries failed cleanups, and ends the waiters that have lost their
+    /// permissions.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.ticks = self.ticks.wrapping_add(1);
         while self.recently_acquired.front().is_some_and(|(tick, ..)| self.ticks.wrapping_sub(*tick) > UNDOABLE_TICKS) {
@@ -236,6 +246,21 @@ impl WaitQueue {
         }
         for cleanup in std::mem::take(&mut self.cleanup_retries) {
             self.start_cleanup(cx, cleanup);
+        }
+        let auth = (cx.published.auth.is_enabled(), cx.published.auth.revision());
+        if std::mem::replace(&mut self.checked_auth, auth) != auth {
+            self.end_denied(cx);
+        }
+    }
+
+    fn end_denied<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        let waiters = self.waiters.iter();
+        let mut denied: Vec<(CallId, Error)> =
+            waiters.filter_map(|(call, waiter)| Some((*call, waiter.check_permissions(cx).err()?))).collect();
+        denied.sort_unstable_by_key(|(call, _)| call.0);
+        for (call, error) in denied {
+            self.cancel(cx, call);
+            cx.end(call, Status::from(error).without_code());
         }
     }
 
@@ -291,6 +316,18 @@ impl WaitQueue {
 type Step = Result<Option<Acquisition>, Option<Status>>;
 
 impl Waiter {
+    /// Checks that a queued waiter's user could still join the queue. The reads that it makes while it waits would not
+    /// reveal a lost write permission.
+    fn check_permissions<N: NodeAccess>(&self, cx: &Context<N>) -> Result<(), Error> {
+        if !cx.published.auth.is_enabled() || matches!(self.stage, Stage::Granting | Stage::Enqueuing { .. }) {
+            return Ok(());
+        }
+        cx.check(&self.caller, Requirement::Read { key: &self.prefix, range_end: &range_end_of(&self.prefix) })
+            .and_then(|()| cx.check(&self.caller, Requirement::Write { key: &self.key, range_end: &[] }))
+            // A waiter's signed token is old only if it has been revoked.
+            .map_err(|error| if error == Error::AuthOldRevision { Error::InvalidAuthToken } else { error })
+    }
+
     /// Advances the waiter with the response to its internal RPC.
     fn advance<N: NodeAccess>(&mut self, cx: &mut Context<N>, service: ServiceId, body: &Bytes) -> Step {
         match self.stage {
@@ -398,7 +435,7 @@ impl Waiter {
             cx.cancel_internal(self.internal_call);
             self.find_predecessor(cx, service, enqueued);
         } else if response.canceled {
-            return Err(Some(other(Code::FailedPrecondition, response.cancel_reason.clone())));
+            return Err(Some(other(Code::Unknown, reason_message(&response.cancel_reason))));
         }
         Ok(None)
     }

@@ -5,6 +5,7 @@ mod http;
 mod invalid;
 mod large;
 mod patroni;
+mod waiting;
 mod watch;
 
 use std::path::Path;

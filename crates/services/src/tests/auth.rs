@@ -5,6 +5,7 @@ mod migrating;
 mod revocation;
 mod signed;
 mod sizes;
+mod waiting;
 
 use cetera_proto::authpb::{Permission, UserAddOptions, permission};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;

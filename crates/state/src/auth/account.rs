@@ -1,5 +1,6 @@
-//! Tells a user apart from a later one with the same name, for RPCs that outlive their tokens (W-7).
+//! Tells a user apart from a later one with the same name, for RPCs that outlive their tokens (W-7, A-22).
 
+use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,6 +13,13 @@ pub struct Account {
     name: Arc<str>,
     revision: u64,
     password: Bytes,
+}
+
+/// Omits the hash, because the output may be logged.
+impl fmt::Debug for Account {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Account({:?}, revision {})", self.name, self.revision)
+    }
 }
 
 /// What has become of an [`Account`].
@@ -45,5 +53,13 @@ impl AuthStore {
             }
             Some(_) => AccountState::Exists,
         }
+    }
+
+    /// Returns whether the user still has the account's password. Setting the same one, or recreating the user with it,
+    /// counts as a change.
+    pub fn has_same_password(&self, account: &Account) -> bool {
+        let known_since = account.revision.max(self.loaded_at);
+        self.user(&account.name)
+            .is_some_and(|user| user.password == account.password && user.password_since <= known_since)
     }
 }

@@ -10,7 +10,7 @@ use super::*;
 const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 
 impl Harness {
-    fn migrating() -> Harness {
+    pub(super) fn migrating() -> Harness {
         let node = TestNode::new();
         {
             // Restart the member with the history that a conversion writes.

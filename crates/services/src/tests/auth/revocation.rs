@@ -55,14 +55,14 @@ impl Harness {
     }
 
     /// Makes changes through another frontend, so that this one sees them all at once.
-    fn unobserved(&mut self, change: impl FnOnce(&mut Harness)) {
+    pub(super) fn unobserved(&mut self, change: impl FnOnce(&mut Harness)) {
         let wants_changes = std::mem::take(&mut self.node.0.borrow_mut().wants_changes);
         change(&mut Harness { frontend: self.node.frontend(4_096, None), node: self.node.clone() });
         self.node.0.borrow_mut().wants_changes = wants_changes;
     }
 
     /// Replaces `alice` with a user that has the same name, password and role.
-    fn recreate_alice(&mut self, root: &CallMetadata) {
+    pub(super) fn recreate_alice(&mut self, root: &CallMetadata) {
         self.call_as(root, "/etcdserverpb.Auth/UserDelete", &AuthUserDeleteRequest { name: "alice".into() });
         let add = AuthUserAddRequest { name: "alice".into(), password: "alice's".into(), ..Default::default() };
         self.call_as(root, USER_ADD, &add);
