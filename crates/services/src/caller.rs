@@ -29,7 +29,7 @@ struct Credentials {
     token: Option<Bytes>,
     /// The connection's peer, if the client presented a certificate with a common name.
     peer: Option<Arc<PeerIdentity>>,
-    /// The user that the token has identified, for an RPC that may outlive it.
+    /// The user that the token has identified, for an RPC that may outlive it.
     account: Option<Account>,
 }
 

@@ -3,7 +3,7 @@
 //!
 //! As in etcd, a token is validated only at the point where a user is needed. A client whose token has expired must be
 //! able to request a new one, and a read is authorized against the same state that serves it. An RPC that stays
-//! open indefinitely is bound to its user, so that it outlives its token.
+//! open indefinitely is bound to its user, so that it outlives its token.
 
 use std::sync::Arc;
 
@@ -87,7 +87,7 @@ impl<N: NodeAccess> Context<N> {
 
     /// Binds a caller to the user of its token, if that token can access keys now. The caller then has the user's
     /// current permissions until the password changes or the user is deleted, even after the token has expired or its
-    /// auth revision has become old.
+    /// auth revision has become old.
     pub(crate) fn bind_to_user(&self, caller: &mut Caller) {
         let auth = &self.published.auth;
         if auth.is_enabled()

@@ -9,7 +9,7 @@
 //! deletes it only if it is unchanged since that write. A deletion that fails, for example because there is no leader,
 //! is retried. As a last resort, the key disappears when its lease expires.
 //!
-//! Invariant: a waiter reaches the front only if its user could still join the queue. Its token may expire.
+//! Invariant: a waiter reaches the front only if its user could still join the queue. Its token may expire.
 
 mod requests;
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::http::Connection;
 use super::{base64, serving_with};
 
-///
+///
 #[test]
 fn a_standby_takes_over_after_its_token_has_become_old() {
     let dir = tempfile::tempdir().expect("a directory");

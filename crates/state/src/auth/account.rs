@@ -1,4 +1,4 @@
-//! Tells a user apart from a later one with the same name, for RPCs that outlive their tokens (W-7, A-22).
+//! Tells a user apart from a later one with the same name, for RPCs that outlive their tokens (W-7, A-23).
 
 use std::fmt;
 use std::sync::Arc;

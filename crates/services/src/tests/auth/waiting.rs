@@ -1,4 +1,4 @@
-//! Tests the RPCs that stay open for longer than their tokens live.
+//! Tests the RPCs that stay open for longer than their tokens live.
 
 use cetera_proto::v3electionpb::{CampaignRequest, LeaderRequest, LeaderResponse};
 use cetera_proto::v3lockpb::LockRequest;
