@@ -13,7 +13,6 @@
 mod browse;
 mod changes;
 mod checkpoint;
-mod compaction_feed;
 mod encode;
 mod error;
 mod event;
@@ -43,7 +42,6 @@ pub use cetera_storage::{
 pub use self::{
     browse::{Child, Found, Needle, prefix_end},
     checkpoint::{ChunkSink, RestoreError, StoreCheckpoint, StoreRestore, WriteError},
-    compaction_feed::CompactionFeed,
     encode::KeyValueRef,
     error::MvccError,
     event::EventRec,
@@ -60,5 +58,5 @@ pub use self::{
     store::{Store, StoreRewrite},
     tree::{Key, KeyEnd, Records, Totals},
     txn::WriteTxn,
-    view::{HashKv, View},
+    view::{HashKv, View, compaction_feed::CompactionFeed},
 };

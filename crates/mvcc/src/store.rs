@@ -18,14 +18,13 @@ use cetera_storage::revlog::{Location, LogError, RevLog};
 
 use crate::{
     changes::Changes,
-    compaction_feed::Lineage,
     error::MvccError,
     garbage::Garbage,
     hash::{CompactionHash, remember},
     query::Bounds,
     range::Reading,
     tree::Tree,
-    view::{HashKv, View},
+    view::{HashKv, View, compaction_feed::Lineage},
 };
 
 pub(crate) use self::compaction::{Compaction, Pass, SLICE_REVISIONS};

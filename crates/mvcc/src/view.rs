@@ -3,13 +3,15 @@
 //! A view consists of an immutable index root, the flushed log and their revisions. Readers and the writer never block
 //! each other.
 
+pub(crate) mod compaction_feed;
+
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cetera_storage::revlog::{Cold, Location, LogError, LogReader};
 
+use self::compaction_feed::Lineage;
 use crate::{
-    compaction_feed::Lineage,
     error::MvccError,
     past::KeyRevision,
     query::{Bounds, RangeQuery},

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use crate::view::View;
+use super::View;
 
 /// The most views that wait for one subscriber. Only a stalled one has more than a few, and it misses any further ones.
 const VIEWS_MAX: usize = 1_024;
