@@ -5,6 +5,7 @@
 
 mod processes;
 pub(crate) mod signals;
+mod witness;
 
 use crate::cli::{Flag, warn_always};
 use processes::{Process, Tree};
@@ -55,10 +56,11 @@ impl Job {
     /// Passes on signals until the command ends. After a signal, also waits for its descendants, because a shell exits
     /// before its children have cleaned up. This method is cancel safe.
     pub(crate) async fn wait(&mut self, signals: &mut Signals) -> io::Result<ExitStatus> {
+        signals.start_witness();
         loop {
             let status = self.child.try_wait()?;
             while let Some(received) = signals.try_next() {
-                self.send(received);
+                self.send(signals.confirm(received));
             }
             if let Some(status) = status
                 && !self.is_winding_down()
@@ -66,7 +68,7 @@ impl Job {
                 return Ok(status);
             }
             tokio::select! {
-                received = signals.next() => self.send(received),
+                received = signals.next() => self.send(signals.confirm(received)),
                 status = self.child.wait(), if status.is_none() => drop(status?),
                 () = sleep(POLL_INTERVAL), if status.is_some() => {}
             }

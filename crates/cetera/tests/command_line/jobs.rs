@@ -198,6 +198,46 @@ fn a_signaled_holder_keeps_the_lock_until_its_command_ends() {
 }
 
 #[test]
+fn a_signal_that_reaches_the_command_by_itself_is_not_repeated() {
+    check(
+        &start(),
+        r#"printf '%s\n' 'cleanup() { trap : TERM; ./gate cleanup && echo cleaned; exit; }' \
+            'trap cleanup TERM; ./gate work & wait' >handler
+        # While the holder is stopped, the cleanup starts. A second signal would kill it.
+        start group setsid etcdctl lock job bash handler
+        await '[ -e work.waiting ]'
+        has_witness() { grep -qs "^[0-9]* (cat) [^Z] $group " /proc/[0-9]*/stat; }
+        await has_witness
+        kill -STOP $group; await "grep -q '^State:.T' /proc/$group/status"
+        kill -TERM -- -$group
+        await '[ -e cleanup.waiting ] && ! has_witness'
+        kill -CONT $group
+        # The holder replaces the witness when it handles the signal.
+        await has_witness
+        cetera get k
+        touch cleanup
+        exits group 0; says group ^cleaned"#,
+    );
+}
+
+#[test]
+fn a_holder_notices_a_deletion_after_its_permission_comes_back() {
+    let store = start();
+    store.restrict();
+    check(
+        &store,
+        r#"export ETCDCTL_USER=root:pw
+        start job cetera lock /app/job --user=ann:pw --ttl=300 --kill-on-loss ./gate go
+        await '[ -e go.waiting ]'
+        cetera role grant-permission app write /app/ --prefix
+        says job 'cannot watch the held key'
+        cetera role grant-permission app readwrite /app/ --prefix
+        cetera del /app/job/ --prefix
+        exits job 75; says job 'its key was deleted; stopping the command'"#,
+    );
+}
+
+#[test]
 fn a_killed_command_fails_the_holder() {
     let store = start();
     store.reports("cetera lock l -- sh -c 'kill -KILL $$'", 137, "Error: signal: killed");

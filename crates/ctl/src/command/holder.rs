@@ -1,5 +1,6 @@
 //! Acquires, holds and releases a lock or a leadership for `lock` and `elect`, and explains its loss.
 
+use crate::cli::warn_always;
 use crate::connect::{Session, in_background, rpc, show};
 use crate::exit::Exit;
 use crate::job::signals::{Signals, exit_by};
@@ -12,6 +13,8 @@ use tokio::time::{sleep, timeout};
 
 /// After a signal, how long the holder tries to delete its key before it leaves that to the lease.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a holder reads its key after it has been denied a watch.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// etcdctl catches these signals even if its parent ignores them, so `kill -INT` works on a script's background job.
 const ETCDCTL_SIGNALS: [Signal; 2] = [Signal::INT, Signal::TERM];
 
@@ -70,7 +73,7 @@ impl<'a> Holder<'a> {
         let loss = tokio::select! {
             failed = announce => return failed,
             _ = self.signals.first() => return Ok(()),
-            loss = Loss::wait(lease, lost) => loss,
+            loss = Loss::wait(lease, key, lost) => loss,
         };
         Err(Exit::error(match loss {
             Loss::Lease(LeaseLost::Ended) => self.subject.expired.to_owned(),
@@ -162,13 +165,29 @@ pub(super) enum Loss {
 }
 
 impl Loss {
-    /// Waits for `lost`, which watches a key that `lease` holds.
-    pub(super) async fn wait(lease: &concurrency::Session, lost: impl Future<Output = LeaseLost>) -> Loss {
+    /// Waits for `lost`, which watches the `key` that `lease` holds.
+    pub(super) async fn wait(lease: &concurrency::Session, key: &Bytes, lost: impl Future<Output = LeaseLost>) -> Loss {
         match lost.await {
             LeaseLost::Ended if lease.is_alive() => Loss::Key,
-            // A user who may no longer read the key still holds it as long as the lease.
-            LeaseLost::Refused(_) => Loss::Lease(lease.lost().await),
+            // The user still holds a key that it may not read, and the permission may come back.
+            LeaseLost::Refused(error) if lease.is_alive() => {
+                let text =
+                    format!("cannot watch the held key ({error}); a deletion is noticed only while it is readable");
+                tokio::task::spawn_blocking(move || warn_always(text));
+                tokio::select! {
+                    biased;
+                    reason = lease.lost() => Loss::Lease(reason),
+                    () = poll_until_deleted(lease, key) => Loss::Key,
+                }
+            }
             reason => Loss::Lease(reason),
         }
+    }
+}
+
+async fn poll_until_deleted(lease: &concurrency::Session, key: &Bytes) {
+    let read = async || lease.client().get(key).keys_only().await;
+    while !rpc::quietly(read()).await.is_ok_and(|found| found.iter().next().is_none()) {
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -104,7 +104,7 @@ async fn supervise(
     let mut job = Job::start(command, variables, flags.bool("stdin")).map_err(Exit::error)?;
     let loss = tokio::select! {
         status = job.wait(&mut holder.signals) => return Ok((status?, None)),
-        loss = Loss::wait(&holder.lease, guard.lost()) => loss,
+        loss = Loss::wait(&holder.lease, guard.key(), guard.lost()) => loss,
     };
     let text = holder.describe(&loss);
     // Writing can block, which must not keep the command alive.

@@ -1,5 +1,6 @@
 //! Catches the signals that ask this process to stop, and records whether its command has received them too.
 
+use super::witness::Witness;
 use crate::exit::Exit;
 use rustix::process::Signal;
 use std::io;
@@ -26,7 +27,7 @@ struct Deliveries {
 #[derive(Clone, Copy)]
 pub(super) struct Received {
     pub(super) signal: Signal,
-    /// Whether the terminal sent the signal to this process's whole group.
+    /// Whether the signal was sent to this process's whole group.
     pub(super) reached_group: bool,
 }
 
@@ -34,6 +35,7 @@ pub(super) struct Received {
 pub(crate) struct Signals {
     listeners: Vec<Listener>,
     first: Option<Signal>,
+    witness: Option<Witness>,
 }
 
 struct Listener {
@@ -55,7 +57,7 @@ impl Signals {
             let wakeups = unix::signal(unix::SignalKind::from_raw(deliveries.signal.as_raw()))?;
             listeners.push(Listener { deliveries, seen, wakeups });
         }
-        Ok(Signals { listeners, first: None })
+        Ok(Signals { listeners, first: None, witness: None })
     }
 
     /// Returns the first signal, if there has been one.
@@ -69,6 +71,25 @@ impl Signals {
             Some(signal) => signal,
             None => self.next().await.signal,
         }
+    }
+
+    /// Prepares for [`Signals::confirm`].
+    pub(super) fn start_witness(&mut self) {
+        self.witness = self.witness.take().or_else(Witness::start);
+    }
+
+    /// Finds out whether another program sent the signal to the whole group, as `timeout` does.
+    pub(super) fn confirm(&mut self, Received { signal, reached_group }: Received) -> Received {
+        let witness = self.witness.take();
+        let is_witnessed = !reached_group && witness.is_some_and(|witness| witness.dies_of(signal));
+        if is_witnessed {
+            // `timeout` signals this process first and then its group, which counts once.
+            for listener in self.listeners.iter_mut().filter(|listener| listener.deliveries.signal == signal) {
+                listener.seen = listener.deliveries.count.load(SeqCst);
+            }
+        }
+        self.start_witness();
+        Received { signal, reached_group: reached_group || is_witnessed }
     }
 
     pub(super) async fn next(&mut self) -> Received {
