@@ -163,6 +163,10 @@ func losePermissions(t *testing.T, root, app, _ *clientv3.Client) {
 	must(root.Compact(ctx, must(root.Put(ctx, "other", ""))(t).Header.Revision))(t)
 	must(root.RoleRevokePermission(ctx, "app", "a", ""))(t)
 	must(root.RoleRevokePermission(ctx, "app", "b", ""))(t)
+	// Each change outdates the signed token with which the client is resuming.
+	for i := range 50 {
+		must(root.RoleAdd(ctx, key(i)))(t)
+	}
 	for _, key := range []string{"a", "b", "c"} {
 		must(root.Put(ctx, key, "after"))(t)
 	}

@@ -28,7 +28,7 @@ use cetera_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use cetera_proto::services::ServiceId;
 use cetera_state::auth::AuthStore;
 
-use self::ending::retry;
+use self::ending::{OutdatedRevisions, retry};
 use self::output::{Ending, Output};
 use self::permission::{Subscriber, rejection};
 use crate::access::{NodeAccess, WorkKind};
@@ -50,8 +50,7 @@ pub struct WatchService {
     calls: IdMap<(StreamKey, Subscriber)>,
     /// The users and roles that all watchers have been checked against.
     auth: Arc<AuthStore>,
-    /// The auth revision before the last change, and when this thread saw that change.
-    auth_change: Option<(u64, u64)>,
+    outdated: OutdatedRevisions,
     /// The RPCs that end as soon as their large response, and the cancellations behind it, have been sent.
     closing: BTreeSet<CallId>,
     output: Output,
@@ -164,7 +163,7 @@ impl WatchService {
             hub,
             calls,
             auth,
-            auth_change: None,
+            outdated: OutdatedRevisions::default(),
             closing: BTreeSet::new(),
             output,
             is_subscribed: false,
@@ -208,7 +207,7 @@ impl WatchService {
         if !Arc::ptr_eq(&self.auth, &published.auth) {
             let before = std::mem::replace(&mut self.auth, Arc::clone(&published.auth));
             if before.revision() != self.auth.revision() {
-                self.auth_change = Some((before.revision(), cx.node.now_ms()));
+                self.outdated.add(before.revision(), cx.node.now_ms());
             }
             self.revoke(cx, before.is_enabled());
         }

@@ -36,11 +36,13 @@ const LOCAL_REJECTIONS: [&str; 5] =
 pub(super) struct Route {
     pool: Arc<Pool>,
     member: Mutex<Weak<Member>>,
+    /// The connection's last token that a member reported as outdated, and when that first happened.
+    outdated: Mutex<Option<(String, Instant)>>,
 }
 
 impl Route {
     pub(super) fn new(pool: &Arc<Pool>) -> Arc<Route> {
-        Arc::new(Route { pool: Arc::clone(pool), member: Mutex::default() })
+        Arc::new(Route { pool: Arc::clone(pool), member: Mutex::default(), outdated: Mutex::default() })
     }
 
     fn member(&self) -> Arc<Member> {
@@ -122,6 +124,14 @@ impl Caller {
 
     pub(super) fn has_token(&self) -> bool {
         self.metadata.token.is_some()
+    }
+
+    /// Records that a member reported this caller's token as outdated, and returns the time since the first report.
+    pub(super) fn note_outdated_token(&self) -> Duration {
+        let token = self.metadata.token.as_deref().unwrap_or_default();
+        let mut outdated = lock(&self.route.outdated);
+        outdated.take_if(|(known, _)| known != token);
+        outdated.get_or_insert_with(|| (token.to_owned(), Instant::now())).1.elapsed()
     }
 
     /// Returns a client that sends this caller's metadata to `member`.

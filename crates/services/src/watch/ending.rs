@@ -4,6 +4,8 @@
 //! reports a compaction. After `Unavailable`, they log in again and resume all watchers of the stream, and report each
 //! one that is then rejected.
 
+use std::collections::VecDeque;
+
 use cetera_proto::watch::RELOGIN_MS;
 
 use super::WatchService;
@@ -13,6 +15,27 @@ use crate::context::Context;
 use crate::context::internal::FIRST_INTERNAL_CALL;
 use crate::status::{Code, Error, other};
 use crate::transport::{CallId, Status};
+
+/// The shortest time between two records of outdated revisions, which bounds their number.
+const RECORD_INTERVAL_MS: u64 = 100;
+
+/// The auth revisions that were replaced within the last [`RELOGIN_MS`], oldest first, with the time of each change.
+#[derive(Default)]
+pub(super) struct OutdatedRevisions(VecDeque<(u64, u64)>);
+
+impl OutdatedRevisions {
+    pub(super) fn add(&mut self, revision: u64, now_ms: u64) {
+        self.0.retain(|(_, at_ms)| now_ms < at_ms + RELOGIN_MS);
+        if self.0.back().is_none_or(|(_, at_ms)| now_ms >= at_ms + RECORD_INTERVAL_MS) {
+            self.0.push_back((revision, now_ms));
+        }
+    }
+
+    /// Returns whether `revision` was still current a moment ago, however many changes have followed.
+    fn is_recent(&self, revision: u64, now_ms: u64) -> bool {
+        self.0.iter().any(|(outdated, at_ms)| *outdated <= revision && now_ms < at_ms + RELOGIN_MS)
+    }
+}
 
 impl WatchService {
     /// Stops the watchers that are no longer permitted (W-7). `was_enabled` says whether auth was already enabled.
@@ -53,15 +76,12 @@ impl WatchService {
     }
 
     /// Returns whether the client is clientv3, and its signed token was current a moment ago. If it is resuming after a
-    /// change to users or roles, the next change must not end its watchers.
+    /// change to users or roles, further changes must not end its watchers.
     pub(super) fn has_outdated_login<N: NodeAccess>(&self, cx: &Context<N>, call: CallId) -> bool {
-        let (Some((_, subscriber)), Some((revision, at_ms))) = (self.calls.get(&call), self.auth_change) else {
-            return false;
-        };
+        let Some((_, subscriber)) = self.calls.get(&call) else { return false };
         call.0 < FIRST_INTERNAL_CALL
             && subscriber.is_clientv3()
-            && subscriber.token_revision(cx) >= Some(revision)
-            && cx.node.now_ms() < at_ms + RELOGIN_MS
+            && subscriber.token_revision(cx).is_some_and(|revision| self.outdated.is_recent(revision, cx.node.now_ms()))
     }
 
     /// Ends a stream with a status after which its client resumes.

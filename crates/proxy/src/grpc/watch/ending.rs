@@ -3,30 +3,21 @@
 //! Clients give up on a canceled watch, and clientv3 does not even report the reason. After `Unavailable`, they log in
 //! again and resume all watches of the stream, and report each one that is then rejected.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use cetera_etcd::Code;
 use cetera_etcd::raw::Status;
 use cetera_proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use cetera_proto::watch::{RELOGIN_MS, is_invalidation, reason_message, resumable_revision};
-use tokio::time::Instant;
 
 use crate::grpc::caller::{Caller, LOGIN_ERRORS};
-use crate::grpc::pool::lock;
 
 const OLD_TOKEN: &str = "etcdserver: revision of auth store is old";
 
-/// When a cancellation last made a client log in again.
-static INTERRUPTED_AT: Mutex<Option<Instant>> = Mutex::new(None);
-
 /// Returns the status that ends the stream, if the client must not simply receive the cancellation of a running watch.
 pub(super) fn interruption(caller: &Caller, end: &WatchResponse) -> Option<Status> {
-    if !(must_log_in(end) || (caller.is_clientv3 && end.compact_revision == 0)) {
-        return None;
-    }
-    *lock(&INTERRUPTED_AT) = Some(Instant::now());
-    Some(Status::new(Code::Unavailable, reason_message(&end.cancel_reason)))
+    let hides_reason = caller.is_clientv3 && end.compact_revision == 0 && !is_invalidation(end);
+    (must_log_in(end) || hides_reason).then(|| Status::new(Code::Unavailable, reason_message(&end.cancel_reason)))
 }
 
 /// Returns whether a watch was canceled because of its client's token.
@@ -35,9 +26,9 @@ pub(super) fn must_log_in(end: &WatchResponse) -> bool {
 }
 
 /// Returns the status that ends the stream, if a watch that is probably resuming was rejected because users or roles
-/// changed again right after its client had logged in.
+/// changed again right after its client had logged in. A client that keeps sending that token gets the rejection.
 pub(super) fn outdated_login(caller: &Caller, start_revision: i64, rejection: &WatchResponse) -> Option<Status> {
-    let is_recent = || lock(&INTERRUPTED_AT).is_some_and(|at| at.elapsed() < Duration::from_millis(RELOGIN_MS));
+    let is_recent = || caller.note_outdated_token() < Duration::from_millis(RELOGIN_MS);
     let is_outdated = reason_message(&rejection.cancel_reason) == OLD_TOKEN;
     (caller.is_clientv3 && start_revision > 0 && is_outdated && is_recent())
         .then(|| Status::new(Code::Unavailable, OLD_TOKEN))

@@ -171,8 +171,11 @@ fn clientv3_resumes_after_a_revocation_and_gets_progress_only_where_it_needs_it(
 #[test]
 fn clientv3_logs_in_again_if_a_signed_token_is_outdated_while_it_resumes() {
     let mut harness = Harness::with_users().with_signed_tokens();
-    let [root, alice] = ["root", "alice"].map(|name| clientv3(harness.log_in(name)));
-    harness.call_as(&root, ROLE_ADD, &AuthRoleAddRequest { name: "unrelated".into() });
+    let alice = clientv3(harness.log_in("alice"));
+    for name in ["first", "second", "third"] {
+        let root = harness.log_in("root");
+        harness.call_as(&root, ROLE_ADD, &AuthRoleAddRequest { name: name.into() });
+    }
     let create = WatchCreateRequest { key: "a".into(), start_revision: 2, ..Default::default() };
     let resume = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     assert_eq!(harness.end(&alice, "/etcdserverpb.Watch/Watch", &resume), retry(Error::AuthOldRevision));
