@@ -69,12 +69,15 @@ fn the_other_goes_on(restarts: bool) -> Option<()> {
         return None;
     }
     slow(leader, SYNC);
-    let is_slow = || {
-        let began = Instant::now();
+    let (before_put, began) = loop {
+        let (before_put, began) = (syncs(other), Instant::now());
         ctl(&leader.client, &["put", "key", "value"]).expect("served");
-        began.elapsed() >= SYNC / 2
+        if began.elapsed() >= SYNC / 2 {
+            break (before_put, began);
+        }
     };
-    while !is_slow() {}
+    // The follower syncs the put, and then its commit index. That sync must not be taken for the removal's.
+    while syncs(other) < before_put + 2 && began.elapsed() < 3 * SYNC {}
 
     let before = syncs(other);
     let ask = |arguments: &[&str]| {
