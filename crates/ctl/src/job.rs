@@ -19,6 +19,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::process::{Child, Command};
+use tokio::signal::unix::{self, SignalKind};
 use tokio::time::{sleep, timeout};
 
 pub(crate) const STDIN: Flag =
@@ -56,7 +57,7 @@ impl Job {
     /// Passes on signals until the command ends. After a signal, also waits for its descendants, because a shell exits
     /// before its children have cleaned up. This method is cancel safe.
     pub(crate) async fn wait(&mut self, signals: &mut Signals) -> io::Result<ExitStatus> {
-        signals.start_witness();
+        let mut exits = unix::signal(SignalKind::child())?;
         loop {
             let status = self.child.try_wait()?;
             while let Some(received) = signals.try_next() {
@@ -67,7 +68,10 @@ impl Job {
             {
                 return Ok(status);
             }
+            signals.keep_witness();
             tokio::select! {
+                // Replace a witness that was killed alone. The delay lets a signal to the whole group arrive first.
+                () = async { exits.recv().await; sleep(POLL_INTERVAL).await } => {}
                 received = signals.next() => self.send(signals.confirm(received)),
                 status = self.child.wait(), if status.is_none() => drop(status?),
                 () = sleep(POLL_INTERVAL), if status.is_some() => {}

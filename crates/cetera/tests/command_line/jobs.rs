@@ -216,7 +216,15 @@ fn a_signal_that_reaches_the_command_by_itself_is_not_repeated() {
         await has_witness
         cetera get k
         touch cleanup
-        exits group 0; says group ^cleaned"#,
+        exits group 0; says group ^cleaned
+
+        # A witness that was killed earlier says nothing about a later signal.
+        start group etcdctl lock job ./gate other
+        await has_witness; await '[ -e other.waiting ]'
+        witness=$(grep -ls "^[0-9]* (cat) [^Z] $group " /proc/[0-9]*/stat | cut -d/ -f3)
+        kill $witness
+        await "[ ! -e /proc/$witness ] && has_witness"
+        kill $group; exits group 143"#,
     );
 }
 

@@ -73,9 +73,11 @@ impl Signals {
         }
     }
 
-    /// Prepares for [`Signals::confirm`].
-    pub(super) fn start_witness(&mut self) {
-        self.witness = self.witness.take().or_else(Witness::start);
+    /// Starts a witness for [`Signals::confirm`], unless one is running.
+    pub(super) fn keep_witness(&mut self) {
+        if !self.witness.as_mut().is_some_and(Witness::is_running) {
+            self.witness = Witness::start();
+        }
     }
 
     /// Finds out whether another program sent the signal to the whole group, as `timeout` does.
@@ -88,7 +90,7 @@ impl Signals {
                 listener.seen = listener.deliveries.count.load(SeqCst);
             }
         }
-        self.start_witness();
+        self.keep_witness();
         Received { signal, reached_group: reached_group || is_witnessed }
     }
 

@@ -22,6 +22,10 @@ impl Witness {
         cat.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok().map(Witness)
     }
 
+    pub(super) fn is_running(&mut self) -> bool {
+        matches!(self.0.try_wait(), Ok(None))
+    }
+
     /// Waits briefly for the witness to die of `signal`. It blocks, so that a caller cannot be canceled halfway.
     pub(super) fn dies_of(mut self, signal: Signal) -> bool {
         for _ in 0..POLLS {
