@@ -18,6 +18,8 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEADER_BYTES: usize = 9;
 /// The largest frame payload that `h2` accepts.
 const FRAME_BYTES_MAX: usize = 16 << 10;
+/// The most frames in one header block, so that tiny or empty ones cannot continue it forever.
+const BLOCK_FRAMES_MAX: usize = 16 << 10;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
@@ -49,6 +51,7 @@ struct Block {
     stream: u32,
     ends_stream: bool,
     fields: Vec<u8>,
+    frames: usize,
 }
 
 impl Normalizer {
@@ -147,7 +150,7 @@ impl Normalizer {
             }
             None if kind == HEADERS => {
                 let fields = fields(flags, payload).ok_or(Malformed)?;
-                let block = Block { stream, ends_stream: flags & END_STREAM != 0, fields: Vec::new() };
+                let block = Block { stream, ends_stream: flags & END_STREAM != 0, fields: Vec::new(), frames: 1 };
                 if is_last {
                     let Some(fields) = self.headers.correct(fields)? else { return Ok(true) };
                     Block { fields, ..block }.put(out);
@@ -160,7 +163,8 @@ impl Normalizer {
             _ => return Err(Malformed),
         };
         block.fields.extend_from_slice(payload);
-        if block.fields.len() > HEADER_LIST_BYTES_MAX as usize {
+        block.frames += 1;
+        if block.fields.len() > HEADER_LIST_BYTES_MAX as usize || block.frames > BLOCK_FRAMES_MAX {
             return Err(Malformed);
         }
         if is_last {
