@@ -10,7 +10,7 @@ mod witness;
 use crate::cli::{Flag, warn_always};
 use processes::{Process, Tree};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, getpgrp, kill_process};
+use rustix::process::{Pid, Signal, kill_process};
 use signals::{Received, Signals};
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -103,7 +103,7 @@ impl Job {
             self.signaled.push(signal);
         }
         for process in self.processes() {
-            if reached_group && process.group == getpgrp().as_raw_pid() {
+            if reached_group && process.group == processes::own_group() {
                 continue;
             }
             let Some(pid) = Pid::from_raw(process.pid) else { continue };

@@ -319,3 +319,20 @@ fn only_the_usage_after_an_etcdctl_error_omits_the_added_flags() {
         assert!(store.ok(script).contains("--kill-on-loss"), "{script}");
     }
 }
+
+/// Inside a new PID namespace, the IDs of the session and of the process group are 0.
+#[test]
+#[ignore = "needs user namespaces: run ./scripts/test --all"]
+fn signals_are_forwarded_when_the_session_leader_is_in_another_pid_namespace() {
+    check(
+        &start(),
+        r#"cat >inner <<'END'
+etcdctl lock job -- sh -c "trap 'exit 7' $1; kill -$1 \$PPID; ./gate never"
+echo "status $?"
+END
+        for signal in HUP TERM; do
+            start outer unshare --user --map-root-user --pid --kill-child --mount-proc sh inner $signal
+            exits outer 0; says outer 'status 7'; [ -z "$(keys job)" ]
+        done"#,
+    );
+}

@@ -1,6 +1,6 @@
 //! Finds the running processes that a command has started.
 
-use rustix::process::{Signal, getpgrp};
+use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -58,7 +58,7 @@ impl Tree {
         });
         if let Some(pid) = command.filter(|pid| found.iter().all(|p| p.pid != *pid)) {
             // The system does not list the command, which can be signaled nevertheless.
-            found.push(Process { pid, group: getpgrp().as_raw_pid(), ..Process::default() });
+            found.push(Process { pid, group: own_group(), ..Process::default() });
         }
         let pids: BTreeSet<i32> = found.iter().map(|p| p.pid).collect();
         others.extend(found.extract_if(.., |p| pids.contains(&p.parent)));
@@ -76,6 +76,21 @@ impl Tree {
         fs::read(format!("/proc/{pid}/environ"))
             .is_ok_and(|variables| variables.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes()))
     }
+}
+
+/// Returns the ID of this process's group. It is 0 if the leader is in another PID namespace, as under `nsenter`, which
+/// rustix's `Pid` cannot represent.
+#[allow(unsafe_code)]
+pub(super) fn own_group() -> i32 {
+    // SAFETY: the call accesses no memory of this process.
+    unsafe { libc::getpgrp() }
+}
+
+/// Returns whether this process leads its session, whose ID can be 0 like that of [`own_group`].
+#[allow(unsafe_code)]
+pub(super) fn leads_session() -> bool {
+    // SAFETY: the call accesses no memory of this process.
+    unsafe { libc::getsid(0) == std::process::id().cast_signed() }
 }
 
 fn from_proc() -> Option<Vec<Process>> {

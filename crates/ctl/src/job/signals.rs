@@ -1,8 +1,10 @@
 //! Catches the signals that ask this process to stop, and records whether its command has received them too.
 
+use super::processes::{leads_session, own_group};
 use super::witness::Witness;
 use crate::exit::Exit;
 use rustix::process::Signal;
+use rustix::termios::tcgetpgrp;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::task::Poll;
@@ -145,13 +147,12 @@ impl Deliveries {
     }
 
     fn reached_group(&self) -> bool {
-        use rustix::process::{getpgrp, getpid, getsid};
         if cfg!(target_os = "linux") {
             // A terminal that hangs up signals only the session leader.
-            let is_hangup = self.signal == Signal::HUP && getsid(None) == Ok(getpid());
+            let is_hangup = self.signal == Signal::HUP && leads_session();
             return !self.is_from_process.load(SeqCst) && !is_hangup;
         }
-        let is_foreground = |terminal| rustix::termios::tcgetpgrp(terminal) == Ok(getpgrp());
+        let is_foreground = |terminal| tcgetpgrp(terminal).is_ok_and(|group| group.as_raw_pid() == own_group());
         [Signal::INT, Signal::QUIT].contains(&self.signal) && std::fs::File::open("/dev/tty").is_ok_and(is_foreground)
     }
 }
