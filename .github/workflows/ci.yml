@@ -12,6 +12,11 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        # `.ci/run --list` shows the steps of each group.
+        group: [static, rust, clients, system, simulator]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     # Debian packages Chromium, and the chaos tests need the privileges to create network namespaces.
@@ -22,6 +27,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The API check builds the last release.
+          fetch-depth: 0
       - run: git config --global --add safe.directory '*'
       - run: rustup component add clippy rustfmt
       # Optional: with micromamba, scripts/lint downloads its linters instead of compiling them.
@@ -30,7 +37,28 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
-      - run: .ci/run
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.group }}
+          cache-on-failure: true
+      # The scripts name each cached tool after its version, so an older cache is still useful.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/cetera
+            ~/.cache/go-build
+            ~/go/pkg/mod
+            ~/.npm
+          key: tools-${{ matrix.group }}-${{ hashFiles('scripts/*', 'xtask/src/api*', '**/go.sum', '**/package-lock.json') }}
+          restore-keys: tools-${{ matrix.group }}-
+      - run: .ci/run ${{ matrix.group }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs-${{ matrix.group }}
+          path: |
+            target/steps/all/*.log
+            target/sim-*.trace
 
   portability:
     strategy:

@@ -26,8 +26,16 @@ const LAYERS: [(&str, &str); 7] = [
 
 /// Runs rustfmt, the repository checks and Clippy.
 pub(crate) fn run() -> Result {
-    shell::cargo(&["fmt", "--all", "--check"], &[])?;
+    format()?;
     repository()?;
+    clippy()
+}
+
+pub(crate) fn format() -> Result {
+    shell::cargo(&["fmt", "--all", "--check"], &[])
+}
+
+pub(crate) fn clippy() -> Result {
     shell::cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--quiet", "--", "-D", "warnings"], &[])
 }
 

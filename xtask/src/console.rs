@@ -50,7 +50,7 @@ fn build(write: bool) -> Result {
 }
 
 /// Installs the npm packages, unless they are up to date.
-fn install() -> Result {
+pub(crate) fn install() -> Result {
     let changed = |name: &str| dir().join(name).metadata().and_then(|file| file.modified()).ok();
     if changed(INSTALLED) >= changed("package-lock.json") && dir().join("node_modules/eslint").exists() {
         return Ok(());

@@ -11,12 +11,12 @@ mod dist;
 mod fuzz;
 mod links;
 mod shell;
+mod simulator;
 mod surface;
 mod targets;
 mod test;
 mod tutorial;
 mod upstream;
-mod weekly;
 
 use std::process::ExitCode;
 
@@ -26,7 +26,7 @@ const HELP: &str = "\
 cargo xtask COMMAND
 
   check                 Run rustfmt, Clippy and the repository checks (contract, links, module cycles, purity)
-  test [--all | --weekly [STEP]...]
+  test [--all | --nightly | --weekly] [--list | --resume] [STEP | GROUP]...
                         Run a tier of tests; normally called through ./scripts/test
   targets               Type-check the client crates for macOS and Windows, and the server for macOS
   contract              List each row of docs/contract with its tests
@@ -78,6 +78,7 @@ fn main() -> ExitCode {
         "check" => check::run(),
         "contract" => contract::command(rest),
         "test" => test::run(rest),
+        "step" => test::step(rest),
         "targets" => targets::check(),
         "compat" => compat::run(rest),
         "console" => console::command(rest),
@@ -142,8 +143,8 @@ fn clients(rest: &[String]) -> Result {
 }
 
 fn plants(rest: &[String]) -> Result {
-    let table = ["--markdown", test::PLANTS_PAGE].map(str::to_owned);
-    shell::cargo(&test::simulator("plants"), if rest.is_empty() { &table } else { rest })
+    let table = ["--markdown", simulator::PLANTS_PAGE].map(str::to_owned);
+    simulator::run("plants", if rest.is_empty() { &table } else { rest })
 }
 
 fn soak(rest: &[String]) -> Result {
@@ -157,7 +158,7 @@ fn soak(rest: &[String]) -> Result {
 fn sim(rest: &[String]) -> Result {
     // One runbook injects a bug temporarily, to reproduce the corruption that an older release caused.
     if rest.iter().any(|arg| arg == "--runbooks") {
-        return shell::cargo(&test::simulator("sim"), rest);
+        return simulator::run("sim", rest);
     }
     shell::cargo(&SIM, rest)
 }

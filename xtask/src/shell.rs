@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
 use std::time::Instant;
 
 /// The result of a task, with a human-readable error.
@@ -71,11 +72,6 @@ pub(crate) fn cargo(args: &[&str], rest: &[String]) -> Result {
     run(Command::new(env!("CARGO")).current_dir(root()).args(args).args(rest))
 }
 
-/// Builds the debug binaries and tests of these packages.
-pub(crate) fn build(packages: &[&str]) -> Result {
-    cargo(&[&["build", "--lib", "--bins", "--tests"], packages].concat(), &[])
-}
-
 /// Returns a `cargo test` command. Further arguments go to the test binaries.
 pub(crate) fn cargo_test(packages: &[&str], targets: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO"));
@@ -98,6 +94,11 @@ pub(crate) fn script(name: &str) -> Command {
     Command::new(root().join("scripts").join(name))
 }
 
+/// Returns the command for a file in `conformance/`.
+pub(crate) fn conformance(name: &str) -> Command {
+    Command::new(root().join("conformance").join(name))
+}
+
 /// Runs a script that installs a program, and returns the path that it prints.
 pub(crate) fn locate(name: &str, args: &[&str]) -> Result<String> {
     Ok(output(script(name).args(args))?.trim().to_owned())
@@ -110,6 +111,22 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
         return Err(format!("`{}` failed: {}", command.get_program().to_string_lossy(), out.status));
     }
     String::from_utf8(out.stdout).map_err(|error| error.to_string())
+}
+
+/// Returns the number of CPUs that this process may use.
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Starts `work` on the items in order, `workers` at a time, and returns the results in any order.
+pub(crate) fn in_parallel<I: Sync, T: Send>(items: &[I], workers: usize, work: impl Fn(&I) -> T + Sync) -> Vec<T> {
+    let queue = Mutex::new(items.iter());
+    let next = || queue.lock().expect("no worker panics while it holds the lock").next();
+    let worker = || std::iter::from_fn(next).map(&work).collect::<Vec<_>>();
+    std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..workers).map(|_| scope.spawn(worker)).collect();
+        workers.into_iter().flat_map(|worker| worker.join().expect("a worker panicked")).collect()
+    })
 }
 
 /// Returns whether this process runs as root.

@@ -27,7 +27,7 @@ pub(crate) fn command(args: &[String]) -> Result {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => pages(false),
         ["--write"] => pages(true),
-        ["run", "--server", server] => programs(server),
+        ["run", "--server", server] => build().and_then(|()| programs(server)),
         _ => Err("usage: cargo xtask tutorial [--write | run --server PATH]".to_owned()),
     }
 }
@@ -51,15 +51,19 @@ pub(crate) fn pages(write: bool) -> Result {
     Ok(())
 }
 
-/// Runs the Go and Rust programs on separate servers, and compares their output with the pages.
+/// Builds the Rust programs.
+pub(crate) fn build() -> Result {
+    let examples = PROGRAMS.map(|program| format!("--example={program}"));
+    shell::cargo(&[&["build", "--quiet", "--bin=cetera"], &WORKSPACE[..]].concat(), &examples)
+}
+
+/// Runs the Go and Rust programs on separate servers, and compares their output with the pages. Call [`build`] first.
 pub(crate) fn programs(server: &str) -> Result {
     let target = shell::target_dir();
     let (go, rust) = (target.join("tutorial-go"), target.join("debug/examples"));
     fs::create_dir_all(&go).map_err(|error| format!("{}: {error}", go.display()))?;
     let module = shell::root().join("conformance/tutorial");
     shell::run(Command::new("go").current_dir(module).args(["build", "-o"]).arg(&go).arg("./..."))?;
-    let examples = PROGRAMS.map(|program| format!("--example={program}"));
-    shell::cargo(&[&["build", "--quiet", "--bin=cetera"], &WORKSPACE[..]].concat(), &examples)?;
 
     let both = thread::scope(|scope| {
         let pairs = [("Go", &go, &rust), ("Rust", &rust, &go)];

@@ -10,7 +10,6 @@ mod verdict;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::time::Instant;
 
 use self::lists::Lists;
@@ -50,7 +49,7 @@ pub(crate) fn command(args: &[String]) -> Result {
     let (alone, parallel): (Vec<_>, Vec<_>) =
         options.select(all, &lists)?.into_iter().partition(|test| test.name.starts_with(RUN_ALONE));
     // The tests wait much of the time.
-    let jobs = options.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from) + 1);
+    let jobs = options.jobs.unwrap_or_else(|| shell::cores() + 1);
     let mut verdicts = run_all(&sandbox, &lists, &parallel, jobs);
     verdicts.extend(run_all(&sandbox, &lists, &alone, 1));
     say(&verdict::figures(&verdicts));
@@ -89,13 +88,7 @@ impl Options {
 
 /// Runs `jobs` tests at a time, and prints each result.
 fn run_all(sandbox: &Sandbox, lists: &Lists, tests: &[Test], jobs: usize) -> BTreeMap<Test, Verdict> {
-    let queue = Mutex::new(tests.iter());
-    let next = || queue.lock().expect("no worker panics while it holds the lock").next();
-    let work = || std::iter::from_fn(next).map(|test| (test.clone(), run(sandbox, lists, test))).collect::<Vec<_>>();
-    std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().flat_map(|worker| worker.join().expect("a worker panicked")).collect()
-    })
+    shell::in_parallel(tests, jobs, |test| (test.clone(), run(sandbox, lists, test))).into_iter().collect()
 }
 
 fn run(sandbox: &Sandbox, lists: &Lists, test: &Test) -> Verdict {

@@ -1,9 +1,11 @@
-//! Implements `./scripts/test --weekly`, which runs tests that `--all` leaves out.
+//! Defines `./scripts/test --weekly`, which runs tests that `--all` leaves out.
 
 use std::process::Command;
 
+use super::plan::Load::Alone;
+use super::plan::{Step, Tier};
 use crate::compat;
-use crate::shell::{self, Result, WORKSPACE, binary, say, script};
+use crate::shell::{self, Result, WORKSPACE, binary, conformance, say, script};
 
 /// The oldest etcd that can share a cluster with Cetera.
 const OLD_ETCD: &str = "3.6.14";
@@ -21,69 +23,41 @@ const IMAGE_PACKAGES: [&str; 8] = [
 ];
 
 /// The ignored tests that need SeaweedFS. `--all` filters them out.
-pub(crate) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypted_restores_from_s3_match_the_history"];
+pub(super) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypted_restores_from_s3_match_the_history"];
 
-/// A step's name, the Debian packages that it needs, and its tests.
-type Step = (&'static str, &'static [&'static str], fn() -> Result);
+pub(super) const TIER: Tier = Tier {
+    name: "weekly",
+    steps: &[
+        Step::new("etcd-3.6", Alone, || with_packages(&["curl", "openssl"], old_etcd)),
+        Step::new("s3", Alone, s3),
+        Step::new("compat", Alone, || compat::run(&["--server".to_owned(), shell::server()?])),
+        Step::new("libraries", Alone, || shell::run(conformance("libraries/run").arg(shell::server()?))),
+        Step::new("install", Alone, || with_packages(&["git"], || shell::run(&mut script("tests/install")))),
+        Step::new("kubernetes", Alone, || with_packages(&["curl", "openssl"], kubernetes)),
+        Step::new("apiserver", Alone, || shell::run(conformance("apiserver/run").arg(shell::server()?))),
+        Step::new("console-schema", Alone, || with_packages(&["curl"], console_schema)),
+        Step::new("package", Alone, || with_packages(&["debootstrap"], || as_root("tests/bare-root"))),
+        Step::new("image", Alone, || with_packages(&IMAGE_PACKAGES, || as_root("tests/local-image"))),
+        Step::new("dashboard", Alone, || with_packages(&["curl", "jq"], dashboard)),
+        Step::new("kubelet", Alone, || shell::run(conformance("kubelet/chart").arg(shell::server()?))),
+    ],
+    omits: "the other tiers and the manual tests in docs/internals/testing.md",
+};
 
-const STEPS: [Step; 12] = [
-    ("etcd-3.6", &["curl", "openssl"], old_etcd),
-    ("s3", &[], s3),
-    ("compat", &[], || compat::run(&["--server".to_owned(), shell::server()?])),
-    ("libraries", &[], || shell::run(conformance("libraries/run").arg(shell::server()?))),
-    ("install", &["git"], || shell::run(&mut script("tests/install"))),
-    ("kubernetes", &["curl", "openssl"], kubernetes),
-    ("apiserver", &[], || shell::run(conformance("apiserver/run").arg(shell::server()?))),
-    ("console-schema", &["curl"], || shell::run(&mut script("tests/console-schema"))),
-    ("package", &["debootstrap"], || as_root("tests/bare-root")),
-    ("image", &IMAGE_PACKAGES, || as_root("tests/local-image")),
-    ("dashboard", &["curl", "jq"], dashboard),
-    ("kubelet", &[], || shell::run(conformance("kubelet/chart").arg(shell::server()?))),
-];
-
-/// Returns the names of the steps.
-pub(crate) fn names() -> Vec<&'static str> {
-    STEPS.iter().map(|(name, ..)| *name).collect()
+/// Installs Debian packages, and then runs the tests.
+fn with_packages(packages: &[&str], tests: fn() -> Result) -> Result {
+    shell::run(script("test-deps").args(packages))?;
+    tests()
 }
 
-/// Runs the selected steps, or all of them. A failure does not stop the remaining steps.
-pub(crate) fn run(selected: &[String]) -> Result {
-    let known = names();
-    if let Some(name) = selected.iter().find(|name| !known.contains(&name.as_str())) {
-        return Err(format!("unknown step {name:?}; the steps are {}", known.join(", ")));
-    }
-    let (mut passed, mut failed, mut not_run) = (Vec::new(), Vec::new(), Vec::new());
-    let mut errors = String::new();
-    for (name, packages, tests) in STEPS {
-        if !selected.is_empty() && !selected.iter().any(|step| step == name) {
-            not_run.push(name);
-            continue;
-        }
-        say(&format!("=== {name}\n"));
-        match shell::run(script("test-deps").args(packages)).and_then(|()| tests()) {
-            Ok(()) => passed.push(name),
-            Err(error) => {
-                failed.push(name);
-                errors += &format!("{name}: {error}\n");
-            }
-        }
-    }
-    say(&errors);
-    not_run.extend(["./scripts/test --all", "the manual tests in docs/internals/testing.md"]);
-    let groups = [("Failed", &failed), ("Passed", &passed), ("Not run", &not_run)];
-    let groups = groups.iter().filter(|(_, steps)| !steps.is_empty());
-    let summary = groups.map(|(label, steps)| format!("{label}: {}.", steps.join(", "))).collect::<Vec<_>>().join(" ");
-    if !failed.is_empty() {
-        return Err(summary);
-    }
-    say(&format!("{summary}\n"));
-    Ok(())
+fn console_schema() -> Result {
+    shell::run(&mut script("tests/console-schema"))
 }
 
 /// Runs the migration tests and the rolling swap against etcd 3.6, whose apply rules differ from those of 3.7.
 fn old_etcd() -> Result {
     let etcd = shell::locate("etcd", &[OLD_ETCD])?;
-    shell::build(&WORKSPACE)?;
+    super::rust::build(&WORKSPACE)?;
     let tests = shell::run(ignored_tests(&["--test=migration"]).env("REAL_ETCD", &etcd));
     tests.and(shell::tool("swap", &["--server", &binary("cetera"), "--etcd", &etcd, "--short"]))
 }
@@ -96,7 +70,7 @@ fn s3() -> Result {
     result?;
     // Cargo also succeeds when a filter matches nothing.
     match S3_TESTS.iter().find(|name| !output.contains(&format!("::{name} ... "))) {
-        Some(name) => Err(format!("no ignored test is named {name}; update S3_TESTS in xtask/src/weekly.rs")),
+        Some(name) => Err(format!("no ignored test is named {name}; update S3_TESTS in xtask/src/test/weekly.rs")),
         None => Ok(()),
     }
 }
@@ -114,11 +88,6 @@ fn dashboard() -> Result {
     let (prometheus, helm) = (shell::locate("conda", &["prometheus=2.34.0"])?, shell::locate("helm", &[])?);
     let path = format!("{prometheus}:{helm}:{}", std::env::var("PATH").unwrap_or_default());
     shell::run(conformance("programs/dashboard").arg(shell::server()?).env("PATH", path))
-}
-
-/// Returns the command for a file in `conformance/`.
-pub(crate) fn conformance(script: &str) -> Command {
-    Command::new(shell::root().join("conformance").join(script))
 }
 
 /// Runs a script that needs root on the release build.

@@ -1,0 +1,46 @@
+//! Runs the simulator with the injected bugs compiled in. They stay inactive unless a run asks for one.
+
+use crate::shell::{self, Result};
+
+const PACKAGE: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--features=plants"];
+
+/// The page that records which seed finds each injected bug.
+pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
+
+/// The modes of the simulator, and the number of seeds that the gate runs in each.
+const MODES: [(&str, u64); 8] = [
+    ("--members 1", 32),
+    ("--members 3", 48),
+    ("--members 5", 16),
+    ("--backup --members 1", 8),
+    ("--backup --members 3", 32),
+    ("--auto", 30),
+    ("--runbooks --backup", 40),
+    ("--runbooks", 120),
+];
+
+/// Runs one of the simulator's binaries.
+pub(crate) fn run(binary: &str, args: &[String]) -> Result {
+    shell::cargo(&[&["run"], &PACKAGE[..], &["--bin", binary, "--"]].concat(), args)
+}
+
+/// Builds the binaries and tests.
+pub(crate) fn build() -> Result {
+    shell::cargo(&[&["build", "--bins", "--tests"], &PACKAGE[..]].concat(), &[])
+}
+
+/// Runs the simulator's own tests, and checks that it finds each injected bug.
+pub(crate) fn test() -> Result {
+    let tests = shell::cargo(&[&["test", "--no-fail-fast", "--lib", "--test=*"], &PACKAGE[..]].concat(), &[]);
+    tests.and(run("plants", &["--known", PLANTS_PAGE].map(str::to_owned)))
+}
+
+/// Runs `scale` times the gate's number of seeds in every mode, starting at `first`, and runs each seed twice to check
+/// determinism.
+pub(crate) fn seeds(first: u64, scale: u64) -> Result {
+    let results = MODES.map(|(mode, count)| {
+        let args = format!("{mode} --first {first} --count {} --twice", count * scale);
+        run("sim", &args.split(' ').map(str::to_owned).collect::<Vec<_>>())
+    });
+    results.into_iter().collect()
+}
