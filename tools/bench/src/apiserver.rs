@@ -13,7 +13,7 @@ use cetera_testbed::cli::{Arg, ArgMatches, option, value};
 use self::requests::Phases;
 use self::server::Api;
 use crate::operations::TIMEOUT;
-use crate::suite::members::{Members, Transport};
+use crate::suite::members::{Members, Transport, large_quota};
 use crate::suite::results::Figures;
 use crate::suite::{Benchmark, Job, setting, window};
 
@@ -57,7 +57,7 @@ impl Benchmark for ApiServer {
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        let members = Members::start(job, 1, Transport::MutualTls, &[]).await?;
+        let members = Members::start(job, 1, Transport::MutualTls, &[large_quota()]).await?;
         let store = members.first();
         let start = async || Api::start(&self.program, job.dir, &store.address()).await;
         let work = async {

@@ -12,7 +12,7 @@ pub use self::archive::PUBLIC_TEST_IDENTITY;
 use crate::kubernetes::{Kubernetes, workload};
 use crate::load::requests::{Order, Puts};
 use crate::operations::{self, TIMEOUT};
-use crate::suite::members::{Members, Transport, megabytes};
+use crate::suite::members::{Members, Transport, large_quota, megabytes};
 use crate::suite::results::Figures;
 use crate::suite::{Benchmark, Job, setting};
 
@@ -31,7 +31,7 @@ pub struct Backup {
 
 impl Backup {
     async fn sustain(&self, job: &Job<'_>, archive: Option<Archive>, figures: &mut Figures) -> Result<(), String> {
-        let flags = archive.as_ref().map_or_else(Vec::new, Archive::flags);
+        let flags: Vec<String> = archive.iter().flat_map(Archive::flags).chain([large_quota()]).collect();
         let members = Members::start(job, 1, Transport::Tls, &flags).await?;
         let archived = async || match &archive {
             Some(archive) => archive.catch_up(&members.address()).await,
@@ -50,7 +50,8 @@ impl Backup {
     }
 
     async fn restore(&self, job: &Job<'_>, archive: Archive, figures: &mut Figures) -> Result<(), String> {
-        let members = Members::start(job, 1, Transport::Plain, &archive.flags()).await?;
+        let members =
+            Members::start(job, 1, Transport::Plain, &[archive.flags(), vec![large_quota()]].concat()).await?;
         let (address, puts) = (members.address(), Puts::new(Order::shuffled(self.puts, 1), VALUE_BYTES));
         let fill = async {
             archive.catch_up(&address).await?;

@@ -14,7 +14,7 @@ use crate::load::unary::Load;
 use crate::load::wire;
 use crate::logins;
 use crate::operations::{self, CONNECTIONS, IN_FLIGHT, KEYS, Settings, TIMEOUT, VALUE_BYTES, random_puts};
-use crate::suite::members::{Member, Members, SAMPLE_INTERVAL, Transport, megabytes};
+use crate::suite::members::{Member, Members, SAMPLE_INTERVAL, Transport, large_quota, megabytes};
 use crate::suite::results::Figures;
 use crate::suite::{Benchmark, Job, setting};
 
@@ -64,7 +64,8 @@ impl Benchmark for Cluster {
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
         let transport = if job.part == "put-mtls" { Transport::MutualTls } else { Transport::Plain };
-        let members = Members::start(job, 3, transport, &[]).await?;
+        let quota = (job.part == "snapshot").then(large_quota);
+        let members = Members::start(job, 3, transport, quota.as_slice()).await?;
         let work = async {
             match job.part {
                 "logins" => logins::run(&members, &self.settings, figures).await,

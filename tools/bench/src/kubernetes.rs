@@ -1,4 +1,4 @@
-//! Runs a sustained workload shaped like that of Kubernetes API servers, at a fixed rate and over TLS.
+//! Runs a workload shaped like that of Kubernetes API servers on a large store, at a fixed rate and over TLS.
 
 mod clients;
 mod objects;
@@ -6,34 +6,59 @@ pub(crate) mod workload;
 
 use cetera_testbed::cli::{Arg, ArgMatches, option, value};
 
+use crate::load::batches;
 use crate::suite::chart::{Comparison, Panel};
-use crate::suite::members::{Members, Transport};
+use crate::suite::members::{Members, Transport, large_quota};
 use crate::suite::results::{Figures, Results};
 use crate::suite::{Benchmark, Job, setting};
+
+const DEFAULTS: Defaults = Defaults { keys: "1000000", seconds: "120", updates: "500", gets: "250", lists: "2" };
+const COMPACTIONS: u32 = 4;
+
+/// The default values of the workload's options.
+#[derive(Debug)]
+pub(crate) struct Defaults {
+    pub(crate) keys: &'static str,
+    pub(crate) seconds: &'static str,
+    pub(crate) updates: &'static str,
+    pub(crate) gets: &'static str,
+    pub(crate) lists: &'static str,
+}
+
+impl Defaults {
+    /// Declares the options that [`Kubernetes::read`] reads.
+    pub(crate) fn args(&self) -> Vec<Arg> {
+        vec![
+            setting::<usize>("keys", "Keys in the store, a multiple of 20,000", self.keys, "20000"),
+            setting::<u64>("seconds", "Measured time per part and server", self.seconds, "4"),
+            option::<f64>("updates", "Updates per second").default_value(self.updates),
+            option::<f64>("gets", "Gets per second").default_value(self.gets),
+            option::<f64>("lists", "Paged lists per second").default_value(self.lists),
+        ]
+    }
+}
 
 /// The benchmark's settings.
 #[derive(Debug)]
 pub struct Kubernetes {
-    keys: usize,
-    seconds: u64,
-    updates_per_second: f64,
-    gets_per_second: f64,
-    lists_per_second: f64,
+    pub(crate) keys: usize,
+    pub(crate) seconds: u64,
+    pub(crate) updates_per_second: f64,
+    pub(crate) gets_per_second: f64,
+    pub(crate) lists_per_second: f64,
+    /// Compactions during the measured time.
+    pub(crate) compactions: u32,
+    /// Limits the transactions that load the store.
+    pub(crate) max_puts_per_txn: usize,
 }
 
 impl Benchmark for Kubernetes {
     const NAME: &str = "kubernetes";
-    const ABOUT: &str = "Run a sustained Kubernetes-shaped workload";
+    const ABOUT: &str = "Run a heavy Kubernetes-shaped load on a large store";
     const PARTS: &[&str] = &["one", "three"];
 
     fn args() -> Vec<Arg> {
-        vec![
-            setting::<usize>("keys", "Keys in the store, a multiple of 20,000", "1000000", "20000"),
-            setting::<u64>("seconds", "Measured time per part and server", "120", "4"),
-            option::<f64>("updates", "Updates per second").default_value("500"),
-            option::<f64>("gets", "Gets per second").default_value("250"),
-            option::<f64>("lists", "Paged lists per second").default_value("2"),
-        ]
+        DEFAULTS.args()
     }
 
     fn read(args: &ArgMatches) -> Result<Kubernetes, String> {
@@ -47,11 +72,14 @@ impl Benchmark for Kubernetes {
             updates_per_second: value(args, "updates"),
             gets_per_second: value(args, "gets"),
             lists_per_second: value(args, "lists"),
+            compactions: COMPACTIONS,
+            max_puts_per_txn: batches::MAX_PUTS,
         })
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        let members = Members::start(job, if job.part == "one" { 1 } else { 3 }, Transport::Tls, &[]).await?;
+        let members =
+            Members::start(job, if job.part == "one" { 1 } else { 3 }, Transport::Tls, &[large_quota()]).await?;
         let revisions = workload::fill(self, &members, figures).await?;
         workload::sustain(self, &members, revisions, figures).await
     }

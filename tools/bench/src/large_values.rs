@@ -13,7 +13,7 @@ use crate::load::batches;
 use crate::load::requests::{KeyNames, Order, Puts};
 use crate::load::unary::Load;
 use crate::operations::{KEYS, LARGE_CONNECTIONS, LARGE_IN_FLIGHT, LARGE_VALUE_BYTES, TIMEOUT};
-use crate::suite::members::{Members, Transport, megabytes, milliseconds};
+use crate::suite::members::{Members, Transport, large_quota, megabytes, milliseconds};
 use crate::suite::results::Figures;
 use crate::suite::{Benchmark, Job, setting, window};
 use crate::{cluster, files};
@@ -57,7 +57,7 @@ impl Benchmark for LargeValues {
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        let members = Members::start(job, 3, Transport::Plain, &[]).await?;
+        let members = Members::start(job, 3, Transport::Plain, &[large_quota()]).await?;
         let work = async {
             match job.part {
                 "put" => self.put(&members, job, figures).await,
@@ -80,10 +80,8 @@ impl Benchmark for LargeValues {
 impl LargeValues {
     /// Measures saturating puts. CPU time is the sum over the members, and disk writes are their mean.
     async fn put(&self, members: &Members, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        let written =
-            || members.voters.iter().map(|voter| Ok(voter.usage()?.written_bytes)).sum::<Result<u64, String>>();
         let load = self.load(&members.leader().await?.address(), job.part)?;
-        let (cpu, bytes) = (members.cpu(), written()?);
+        let (cpu, bytes) = (members.cpu(), members.written_bytes()?);
         load.measure();
         let run = async {
             sleep(self.window).await;
@@ -91,7 +89,7 @@ impl LargeValues {
         };
         let meter = self.limit_disk(job.dir, run).await?;
         figures.set_load(&meter, members.cpu().saturating_sub(cpu));
-        figures.set("disk_bytes_op", (written()? - bytes) as f64 / members.voters.len() as f64 / meter.count() as f64);
+        figures.set("disk_bytes_op", (members.written_bytes()? - bytes) / meter.count() as f64);
         figures.set("longest_pause_ms", milliseconds(meter.longest_pause));
         Ok(())
     }

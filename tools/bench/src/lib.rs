@@ -20,6 +20,7 @@ pub mod single;
 pub mod slow_disk;
 pub mod store;
 pub mod suite;
+pub mod sustained;
 mod usage;
 
 pub use cetera_rng as rng;

@@ -5,7 +5,7 @@ mod workload;
 
 use cetera_testbed::cli::{Arg, ArgMatches, option, value};
 
-use crate::suite::members::{Members, Transport};
+use crate::suite::members::{Members, Transport, large_quota};
 use crate::suite::results::{Figures, Side};
 use crate::suite::{Benchmark, Job, setting};
 
@@ -69,7 +69,8 @@ impl Benchmark for Overload {
         figures.set("seconds", self.seconds as f64);
         // etcd has no such flag.
         let limit = (job.side != Side::Peer).then(|| format!("--memory-limit={}MiB", self.limit_mib));
-        let members = Members::start(job, 1, Transport::Plain, limit.as_slice()).await?;
+        let flags: Vec<String> = limit.into_iter().chain([large_quota()]).collect();
+        let members = Members::start(job, 1, Transport::Plain, &flags).await?;
         workload::run(self, &members, figures).await
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cetera_testbed::cli::{Arg, ArgMatches, value};
 
 use crate::operations::TIMEOUT;
-use crate::suite::members::{Members, Transport};
+use crate::suite::members::{Members, Transport, large_quota};
 use crate::suite::results::Figures;
 use crate::suite::{Benchmark, Job, setting, window};
 
@@ -73,7 +73,7 @@ impl Benchmark for Scale {
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
         figures.set("seconds", self.window.as_secs_f64());
-        let mut members = Members::start(job, 1, Transport::Plain, &[]).await?;
+        let mut members = Members::start(job, 1, Transport::Plain, &[large_quota()]).await?;
         match job.part {
             "medium" => growth::run(&members, self.keys, self.window, figures).await,
             "large" => growth::run(&members, self.keys * GROWTH, self.window, figures).await,

@@ -16,7 +16,7 @@ use crate::operations::{
     self, CONNECTIONS, IN_FLIGHT, KEYS, LARGE_CONNECTIONS, LARGE_IN_FLIGHT, LARGE_VALUE_BYTES, Settings, TIMEOUT,
     VALUE_BYTES, fill, random_puts,
 };
-use crate::suite::members::{Members, Transport, megabytes, milliseconds};
+use crate::suite::members::{Members, Transport, large_quota, megabytes, milliseconds};
 use crate::suite::results::Figures;
 use crate::suite::{Benchmark, Job, setting};
 use crate::{files, logins, rpc};
@@ -86,7 +86,7 @@ impl Benchmark for Single {
             None if job.part == "put-user-tls" => (job.part, Transport::Tls),
             None => (job.part, Transport::Plain),
         };
-        let members = Members::start(job, 1, transport, &[]).await?;
+        let members = Members::start(job, 1, transport, &[large_quota()]).await?;
         let work = async {
             match part {
                 "keepalive" => renewals(&members, self.settings.window, figures).await,

@@ -29,6 +29,8 @@ pub trait Benchmark: Sized {
     const PARTS: &[&str];
     /// How often a run is attempted before it counts as failed.
     const ATTEMPTS: usize = 1;
+    /// Whether the command also fails if a run on etcd or on the previous binary fails.
+    const EVERY_SERVER_MUST_PASS: bool = false;
 
     /// Declares the benchmark's own options.
     fn args() -> Vec<Arg>;
@@ -112,7 +114,7 @@ pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, String>>) -> Resu
     LocalSet::new().block_on(&runtime, work)
 }
 
-/// Runs the selected parts. Fails if the server under test fails one; another server's failure is only recorded.
+/// Runs the selected parts. Fails if the server under test fails one; by default, other failures are only recorded.
 fn run<B: Benchmark>(args: &ArgMatches) -> Result<String, String> {
     let (benchmark, parts, servers) = (B::read(args)?, parts::<B>(args)?, servers(args)?);
     let out = args.get_one::<PathBuf>("out");
@@ -129,7 +131,7 @@ fn run<B: Benchmark>(args: &ArgMatches) -> Result<String, String> {
                 let dir = cli::dir(args).join(format!("{}-{}-{part}-{run}-{}", B::NAME, process::id(), side.name()));
                 let mut figures = measure(&benchmark, &Job { part, side: *side, program, dir: &dir });
                 figures.set(INVOCATION, invocation);
-                if *side == Side::Current && figures.failure.is_some() {
+                if (*side == Side::Current || B::EVERY_SERVER_MUST_PASS) && figures.failure.is_some() {
                     failed.push(format!("{part} failed; its files are in {}", dir.display()));
                 } else {
                     // A leftover directory does not affect other runs.
@@ -210,6 +212,7 @@ mod tests {
     use super::*;
     use crate::{
         apiserver, backup, cluster, footprint, kubernetes, large_values, overload, scale, single, slow_disk, store,
+        sustained,
     };
 
     fn parse<B: Benchmark>(args: &[&str]) -> ArgMatches {
@@ -225,6 +228,7 @@ mod tests {
             assert_eq!(B::read(&parse::<B>(&[])).err(), None);
             assert_eq!(B::read(&parse::<B>(&["--smoke"])).err(), None);
         }
+        check::<sustained::Sustained>();
         check::<single::Single>();
         check::<cluster::Cluster>();
         check::<slow_disk::SlowDisk>();

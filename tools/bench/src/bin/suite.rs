@@ -14,10 +14,12 @@ use cetera_bench::single::Single;
 use cetera_bench::slow_disk::SlowDisk;
 use cetera_bench::store::Store;
 use cetera_bench::suite::entry;
+use cetera_bench::sustained::Sustained;
 use cetera_testbed::cli::{self, Command};
 
 fn main() -> ExitCode {
     let benchmarks = [
+        entry::<Sustained>(),
         entry::<Single>(),
         entry::<Cluster>(),
         entry::<SlowDisk>(),

@@ -20,8 +20,6 @@ use crate::rpc;
 use crate::suite::members::{Members, megabytes};
 use crate::suite::results::Figures;
 
-/// Compactions during the measured time.
-const COMPACTIONS: u32 = 4;
 /// The warm-up lasts the measured time divided by this.
 const WARM_UP_DIVISOR: u32 = 12;
 /// Connections that list. Each runs one list at a time.
@@ -42,7 +40,7 @@ pub(crate) async fn fill(settings: &Kubernetes, members: &Members, figures: &mut
     figures.set("list_offered", settings.lists_per_second);
     let started = Instant::now();
     let limit = LOAD_TIMEOUT * settings.keys.div_ceil(1_000_000) as u32;
-    let revisions = members.guard(limit, load(settings.keys, members)).await?;
+    let revisions = members.guard(limit, load(settings, members)).await?;
     figures.set("load_s", started.elapsed().as_secs_f64());
     figures.set("load_cpu_s", members.cpu().as_secs_f64());
     eprintln!("loaded {} keys in {:.0} s", settings.keys, started.elapsed().as_secs_f64());
@@ -65,7 +63,7 @@ pub(crate) async fn sustain(
     members.guard(length + READY_TIMEOUT, warm_up).await?;
     clients.measure();
     members.take_peak();
-    let (started, cpu) = (Instant::now(), members.cpu());
+    let (started, cpu, written) = (Instant::now(), members.cpu(), members.written_bytes()?);
     let (mut memory, mut compactions) = (Vec::new(), Vec::new());
     let sample = async {
         for second in 1..=settings.seconds {
@@ -73,7 +71,8 @@ pub(crate) async fn sustain(
             memory.push(megabytes(members.take_peak()));
         }
     };
-    let compact = compact(members.address(), &clients.updater, started, length / COMPACTIONS, &mut compactions);
+    let interval = length / settings.compactions;
+    let compact = compact(members.address(), &clients.updater, started, interval, &mut compactions);
     let work = async {
         tokio::select! {
             () = sample => Ok(()),
@@ -89,17 +88,21 @@ pub(crate) async fn sustain(
     figures.set_series("compactions_at_s", compactions);
     clients.record(figures);
     outcome?;
+    let updates = clients.updates.meter().count().max(1);
+    figures.set("disk_bytes_update", (members.written_bytes()? - written) / updates as f64);
     members.guard(DRAIN_TIMEOUT * 3, clients.finish(members.addresses().len() as u64, figures)).await
 }
 
 /// Writes the objects in random order, so that the objects of a list are not adjacent on disk. Returns their revisions.
-async fn load(keys: usize, members: &Members) -> Result<Vec<i64>, String> {
+async fn load(settings: &Kubernetes, members: &Members) -> Result<Vec<i64>, String> {
+    let keys = settings.keys;
     let mut order: Vec<usize> = (0..keys).collect();
     Rng::new(1).shuffle(&mut order);
     let (shuffled, values) = (order.clone(), Values::new());
     let put =
         move |n: usize, body: &mut Vec<u8>| wire::then_put(body, &objects::key(shuffled[n]), values.of(shuffled[n]));
-    let written = batches::load(&members.leader().await?.address(), keys, MAX_KEY_BYTES + MAX_VALUE_BYTES, put).await?;
+    let (leader, largest) = (members.leader().await?.address(), MAX_KEY_BYTES + MAX_VALUE_BYTES);
+    let written = batches::load_at_most(settings.max_puts_per_txn, &leader, keys, largest, put).await?;
     let mut revisions = vec![0; keys];
     for (object, revision) in order.into_iter().zip(written) {
         revisions[object] = revision;

@@ -12,7 +12,7 @@ use super::wire;
 /// transactions also keep the load from inflating etcd's memory, which holds its last 5,000 Raft entries.
 const MAX_BYTES: usize = 48_000;
 /// The default of `--max-txn-ops`.
-const MAX_PUTS: usize = 128;
+pub(crate) const MAX_PUTS: usize = 128;
 /// An upper bound on the tags and lengths around one put.
 const PUT_OVERHEAD: usize = 12;
 /// Enough transactions to keep a cluster busy without delaying its heartbeats for long.
@@ -84,7 +84,18 @@ pub async fn load(
     largest: usize,
     put: impl Fn(usize, &mut Vec<u8>) + 'static,
 ) -> Result<Vec<i64>, String> {
-    let per_batch = (MAX_BYTES / (largest + PUT_OVERHEAD)).min(MAX_PUTS);
+    load_at_most(MAX_PUTS, address, puts, largest, put).await
+}
+
+/// Like [`load`], but with at most `max_puts` puts in each transaction.
+pub(crate) async fn load_at_most(
+    max_puts: usize,
+    address: &str,
+    puts: usize,
+    largest: usize,
+    put: impl Fn(usize, &mut Vec<u8>) + 'static,
+) -> Result<Vec<i64>, String> {
+    let per_batch = (MAX_BYTES / (largest + PUT_OVERHEAD)).min(max_puts);
     let batches = Rc::new(RefCell::new(Batches {
         put,
         puts,

@@ -18,7 +18,7 @@ use crate::usage::Usage;
 /// The interval between memory samples, and between status requests.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
 /// Leaves room for ten million keys and their history.
-const QUOTA_BYTES: u64 = 16 << 30;
+const LARGE_QUOTA_BYTES: u64 = 16 << 30;
 /// The time allowed for a server to start.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 /// The time allowed for the members to agree on a leader.
@@ -154,7 +154,8 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// Starts `count` members, and waits until each serves a linearizable read.
+    /// Starts `count` members, and waits until each serves a linearizable read. Apart from their names, addresses,
+    /// directories and certificates, `flags` are their only settings that differ from the defaults.
     pub(crate) async fn start(
         job: &Job<'_>,
         count: usize,
@@ -176,8 +177,8 @@ impl Members {
         let mut voters = Vec::new();
         for place in Place::group(count, 1).map_err(describe)? {
             let mut launch = Launch::at(job.program, &job.dir.join(&place.name), place).map_err(describe)?;
-            // The last occurrence of a flag wins.
-            launch.flags.push(format!("--quota-backend-bytes={QUOTA_BYTES}"));
+            // This is the servers' default.
+            launch.log_level = "info";
             if transport != Transport::Plain {
                 let peer = format!("https://{}", launch.place.peer);
                 launch.is_secure = true;
@@ -242,6 +243,12 @@ impl Members {
         self.voters.iter().map(Member::cpu).sum()
     }
 
+    /// Returns the mean of the bytes that each voter has written to storage.
+    pub(crate) fn written_bytes(&self) -> Result<f64, String> {
+        let total = self.voters.iter().map(|voter| Ok(voter.usage()?.written_bytes)).sum::<Result<u64, String>>()?;
+        Ok(total as f64 / self.voters.len() as f64)
+    }
+
     /// Returns the anonymous memory of the largest voter, in bytes.
     pub(crate) fn memory(&self) -> u64 {
         self.voters.iter().map(Member::memory).max().unwrap_or(0)
@@ -285,6 +292,11 @@ impl Members {
         }
         Ok(())
     }
+}
+
+/// Returns the flag for a benchmark whose data could exceed the default quota of 2 GiB.
+pub(crate) fn large_quota() -> String {
+    format!("--quota-backend-bytes={LARGE_QUOTA_BYTES}")
 }
 
 pub(crate) fn megabytes(bytes: u64) -> f64 {
