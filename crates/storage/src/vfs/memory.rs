@@ -438,12 +438,13 @@ impl File for MemoryFile {
 
     /// Simulates a write and a sync, each with its own faults. Always zeroes the following bytes, as the trait allows.
     fn append_synced(&self, data: &[&[u8]], offset: u64) -> io::Result<bool> {
-        let mut data = data.concat();
+        let data = data.concat();
         let end = (offset + data.len() as u64).next_multiple_of(BLOCK_BYTES as u64);
         if end > lock(&self.node).volatile.len() {
             return Ok(false);
         }
-        data.resize((end - offset) as usize, 0);
+        let padding = vec![0; (end - offset) as usize - data.len()];
+        let data = [data, padding].concat();
         match self.write_at(&[&data], offset) {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => return Ok(false),
             written => written?,

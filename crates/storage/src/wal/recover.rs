@@ -66,10 +66,12 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Res
         if len > MAX_SEGMENT_BYTES {
             return Err(corrupt(&path, 0, "the file exceeds the maximum segment size"));
         }
-        data.resize(len as usize, 0);
-        let read = file.read_at(&mut data, 0).map_err(WalError::io("read", &path))?;
-        data.truncate(read);
-        reader.segment(Segment { sequence, path, file, len, end: 0, highest_index: 0 }, &data)?;
+        if data.len() < len as usize {
+            // Unlike `resize`, this does not write each byte, which would dominate the startup of a debug build.
+            data = vec![0; len as usize];
+        }
+        let read = file.read_at(&mut data[..len as usize], 0).map_err(WalError::io("read", &path))?;
+        reader.segment(Segment { sequence, path, file, len, end: 0, highest_index: 0 }, &data[..read])?;
     }
     reader.finish(dir)
 }

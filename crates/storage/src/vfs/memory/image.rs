@@ -56,7 +56,7 @@ impl Image {
             let part = (PAGE - within).min(data.len() - done);
             let source = &data[done..done + part];
             let target = &mut self.pages[page];
-            if source.iter().any(|byte| *byte != 0) || !Arc::ptr_eq(target, &ZERO_PAGE) {
+            if !Arc::ptr_eq(target, &ZERO_PAGE) || *source != target[..part] {
                 Arc::make_mut(target)[within..within + part].copy_from_slice(source);
             }
             done += part;
