@@ -3,7 +3,7 @@
 //! Each seed runs a random history with compactions, sliced background passes, segment rewrites that overlap with
 //! writes, checkpoints, power failures and recovery by replay. Every response is compared byte for byte.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, path::Path, sync::Arc};
 
 use bytes::BytesMut;
 use cetera_proto::{etcdserverpb::RangeResponse, mvccpb};
@@ -330,17 +330,20 @@ impl World {
 
     fn txn(&mut self) {
         let ops = self.ops();
-        let before = self.model.clone();
+        let covered = |op: &Op| match op {
+            Op::Put(..) => Vec::new(),
+            Op::Delete(key, end) => self.model.live(key, end, i64::MAX).into_iter().cloned().collect(),
+        };
+        let doomed: Vec<Vec<Change>> = ops.iter().map(covered).collect();
         let want = self.model.apply(&ops);
         let mut events = Vec::new();
         let mut txn = self.store.begin();
-        for op in &ops {
+        for (op, doomed) in ops.iter().zip(&doomed) {
             match op {
                 Op::Put(key, value, lease) => {
                     txn.put(key, value, *lease);
                 }
                 Op::Delete(key, end) => {
-                    let doomed = before.live(key, end, i64::MAX);
                     let mut reported = Vec::new();
                     let count =
                         txn.delete_range(key, end, &mut |key, location| reported.push((key.to_vec(), location)));
@@ -460,7 +463,8 @@ impl World {
 
     fn check_reads(&mut self) {
         let view = self.store.view().unwrap();
-        let model = self.model.clone();
+        // Copying the model for each check would take time quadratic in the length of the history.
+        let model = std::mem::replace(&mut self.model, Model::new());
         assert_eq!((view.revision(), view.compacted()), (model.current, model.compacted));
         self.check_range(&view, &model);
         match self.random.below(4) {
@@ -475,8 +479,9 @@ impl World {
             self.pinned = Some((view, model));
         }
         if self.random.chance(10) {
-            self.pinned = Some((view, model));
+            self.pinned = Some((view, model.clone()));
         }
+        self.model = model;
     }
 
     /// Checks that the sum, index and live bytes match the finished watermark, whatever work is in progress.
@@ -605,11 +610,10 @@ fn run(seed: u64) -> Coverage {
     world.coverage
 }
 
-#[test]
-#[ignore = "slow: run ./scripts/test --all"]
-fn random_histories_match_the_naive_store() {
+/// Runs a history for each seed, and sums their coverage.
+fn run_all(seeds: Range<u64>) -> Coverage {
     let mut total = Coverage::default();
-    for seed in 0..40 {
+    for seed in seeds {
         let coverage = std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("seed {seed}"));
         total.moved += coverage.moved;
         total.restarts += coverage.restarts;
@@ -617,7 +621,22 @@ fn random_histories_match_the_naive_store() {
         total.removed_files += coverage.removed_files;
         total.stale_moves += coverage.stale_moves;
     }
+    total
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn random_histories_match_the_naive_store() {
+    let total = run_all(0..40);
     // The test would prove little if these did not happen.
     assert!(total.moved > 100 && total.restarts > 50 && total.restarts_in_pass > 5, "{total:?}");
     assert!(total.removed_files > 20 && total.stale_moves > 5, "{total:?}");
+}
+
+/// The small version of the test above, for the default tier.
+#[test]
+fn a_few_random_histories_match_the_naive_store() {
+    let total = run_all(40..44);
+    let counts = [total.moved, total.restarts, total.restarts_in_pass, total.removed_files, total.stale_moves];
+    assert!(!counts.contains(&0), "{total:?}");
 }
