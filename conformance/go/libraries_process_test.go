@@ -12,9 +12,6 @@ import (
 	"time"
 )
 
-// programPatience allows for starting a JVM on a saturated machine.
-const programPatience = 3 * patience
-
 // process is a client program or a proxy. Its output goes to files, of which a failed test prints the ends.
 type process struct {
 	t      *testing.T
@@ -68,7 +65,7 @@ func (p *process) lines(word string) []string {
 // await waits until a condition holds. It fails if the process exits first.
 func (p *process) await(what string, holds func() bool) {
 	p.t.Helper()
-	deadline := time.After(programPatience)
+	deadline := time.After(patience)
 	for !holds() {
 		select {
 		case <-p.exited:

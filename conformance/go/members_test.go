@@ -199,29 +199,8 @@ func TestFollowersTakeEveryCall(t *testing.T) {
 
 func TestAFollowerKeepsALeaseAliveAndSeesItEnd(t *testing.T) {
 	c := newCluster(t)
-	ctx := within(t)
-	leader := c.leader()
-	followers := c.others(leader)
-	client, other := followers[0].dial(), followers[1].dial()
-	lease := must(client.Grant(ctx, 2))(t)
-	put := must(client.Put(ctx, "k", "v", clientv3.WithLease(lease.ID)))(t)
-	// The other member may apply the put a moment later.
-	watch := other.Watch(ctx, "k", clientv3.WithRev(put.Header.Revision+1))
-	keeping, stop := context.WithCancel(ctx)
-	answers := must(client.KeepAlive(keeping, lease.ID))(t)
-	begun := time.Now()
-	for time.Since(begun) < 5*time.Second {
-		answer, open := <-answers
-		if !open {
-			t.Fatal("the keep-alive ended")
-		}
-		want(t, "granted again", answer.TTL, 2)
-	}
-	want(t, "alive", must(other.Get(ctx, "k"))(t).Count, 1)
-	stop()
-	if took := gone(t, watch, time.Now()); took > 6*time.Second {
-		t.Fatalf("the lease outlived its keep-alive by %v", took)
-	}
+	followers := c.others(c.leader())
+	keepAliveThenExpire(t, followers[0].dial(), followers[1].dial())
 }
 
 // With two of three members down, a request that requires a leader fails.
@@ -248,9 +227,7 @@ func TestWithoutALeader(t *testing.T) {
 			t.Fatal("the watch that requires a leader goes on without one")
 		}
 	}
-	asking, cancel := context.WithTimeout(led, 3*time.Second)
-	defer cancel()
-	_, err := client.Put(asking, "k", "w")
+	_, err := client.Put(led, "k", "w")
 	want(t, "no leader", errors.Is(err, rpctypes.ErrNoLeader), true)
 	got := must(client.Get(ctx, "k", clientv3.WithSerializable()))(t)
 	want(t, "a serializable read", string(got.Kvs[0].Value), "v")

@@ -49,9 +49,7 @@ func TestClientsRideThrough(t *testing.T) {
 	for _, fault := range faults {
 		t.Run(fault.name, func(t *testing.T) {
 			c := newPartingCluster(t)
-			// With open watchers, a rolling restart of etcd takes half a minute.
-			ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
-			t.Cleanup(cancel)
+			ctx := within(t)
 			any := c.dial()
 			clients := append(c.dialEach(), any)
 			var watches []clientv3.WatchChan

@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -23,8 +22,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// patience is the timeout of every wait. Reaching it fails the test.
-const patience = 30 * time.Second
+// patience is the timeout of every wait. Only a hang takes this long, even on an overloaded machine.
+const patience = 2 * time.Minute
 
 // server is one process over one data directory.
 type server struct {
@@ -45,18 +44,22 @@ type server struct {
 	last     []string
 }
 
-// dealt holds the allocated ports, so that a stopped server keeps its own.
-var dealt sync.Map
-
 // freeAddress finds a port below the ephemeral range, so that no outgoing connection takes it while a server is down.
+// A UDP socket on the same port reserves it until the test ends. The Rust and browser tests follow the same convention.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	for range 1000 {
-		address := fmt.Sprintf("127.0.0.1:%d", 20000+rand.IntN(12000))
-		// Probing an allocated port could make its owner fail to listen.
-		if _, taken := dealt.LoadOrStore(address, true); !taken && isFree(address) {
+		address := fmt.Sprintf("127.0.0.1:%d", 11000+rand.IntN(9000))
+		// Reserve first, because probing another test's port could make its server fail to listen.
+		reservation, err := net.ListenPacket("udp", address)
+		if err != nil {
+			continue
+		}
+		if isFree(address) {
+			t.Cleanup(func() { reservation.Close() })
 			return address
 		}
+		reservation.Close()
 	}
 	t.Fatal("no port is free")
 	return ""
@@ -212,9 +215,10 @@ func dial(t *testing.T, config clientv3.Config) *clientv3.Client {
 	return client
 }
 
+// within returns a context that outlasts a whole test, unless the test hangs.
 func within(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*patience)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -110,11 +110,11 @@ test("a watch resumes without a gap after a server restart", async () => {
 });
 
 test("a lease counts down, expires and deletes its key", async () => {
-  const id = await contend("/workers", "alive", 2);
+  const id = await contend("/workers", "alive", 5);
   const lease = page
     .getByRole("listitem")
     .filter({ hasText: BigInt(id).toString(16) })
-    .filter({ hasText: "of 2 s" });
+    .filter({ hasText: "of 5 s" });
   // Keep the lease alive until it appears, however slow the machine is.
   while (!(await lease.first().isVisible())) await server.call("/v3/lease/keepalive", { ID: id });
   await page.getByText("Expired").waitFor();

@@ -22,7 +22,7 @@ export async function open(browser: Browser, url: string, options: BrowserContex
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, locale: "en-GB", ...options });
   const page = await context.newPage();
   // Shorter than the test timeout, so that a failure names the locator it waited for.
-  page.setDefaultTimeout(20_000);
+  page.setDefaultTimeout(60_000);
   const said: string[] = [];
   complaints.set(page, said);
   page.on("pageerror", (error) => said.push(error.message));

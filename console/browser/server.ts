@@ -1,5 +1,7 @@
 /** Runs real servers for the tests, each with its own data directory and ports. */
 import { execFileSync, spawn, type ChildProcess } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
@@ -133,12 +135,23 @@ export async function leader(servers: Server[]): Promise<Server> {
 
 export const base64 = (text: string | Buffer): string => Buffer.from(text).toString("base64");
 
+/**
+ * Finds a port below the ephemeral range, so that no outgoing connection takes it while a server is down. A UDP socket
+ * on the same port reserves it until this process exits. The Rust and Go tests follow the same convention.
+ */
 async function freePort(): Promise<number> {
-  const probe = createServer().listen(0, "127.0.0.1");
-  await once(probe, "listening");
-  const address = probe.address();
-  probe.close();
-  await once(probe, "close");
-  if (address === null || typeof address === "string") throw new Error("failed to allocate a TCP port");
-  return address.port;
+  for (let attempt = 0; attempt < 1000; attempt++) {
+    const port = randomInt(11_000, 20_000);
+    const reservation = createSocket("udp4").unref();
+    try {
+      await once(reservation.bind(port, "127.0.0.1"), "listening");
+      const probe = createServer().listen(port, "127.0.0.1");
+      await once(probe, "listening");
+      await once(probe.close(), "close");
+      return port;
+    } catch {
+      reservation.close();
+    }
+  }
+  throw new Error("failed to allocate a TCP port");
 }

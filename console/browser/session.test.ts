@@ -88,7 +88,7 @@ async function holdRequest(page: Page, path: string, send: () => Promise<void>):
     else held = route;
   });
   await send();
-  return vi.waitUntil(() => held, { timeout: 20_000 });
+  return vi.waitUntil(() => held, { timeout: 60_000 });
 }
 
 /** Holds back the response to the next request for `path`. Resolves to a function that delivers it. */

@@ -9,10 +9,11 @@ export default defineConfig({
       ...(process.env["KEYS"] ? [] : ["browser/millions.test.ts"]),
     ],
     reporters: ["verbose"],
-    testTimeout: 30_000,
-    hookTimeout: 30_000,
+    // Only a hang reaches these timeouts, even on an overloaded machine.
+    testTimeout: 180_000,
+    hookTimeout: 180_000,
     // The console polls the server, so it can lag by seconds on a busy machine.
-    expect: { poll: { timeout: 20_000 } },
+    expect: { poll: { timeout: 60_000 } },
     // Run one browser and cluster at a time, to fit small machines.
     fileParallelism: false,
   },

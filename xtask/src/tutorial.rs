@@ -269,10 +269,18 @@ impl Drop for Stage<'_> {
     }
 }
 
-/// Returns two free loopback addresses. Both listeners are open at once, so the ports differ.
+/// Returns two free loopback addresses.
+///
+/// Each port is left in `TIME_WAIT`, so the kernel gives it to no other process, but a server can still listen on it.
 fn free_addresses() -> io::Result<[String; 2]> {
-    let [first, second] = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-    Ok([first.local_addr()?.to_string(), second.local_addr()?.to_string()])
+    let reserve = || -> io::Result<String> {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let address = listener.local_addr()?;
+        let _client = TcpStream::connect(address)?;
+        drop(listener.accept()?);
+        Ok(address.to_string())
+    };
+    Ok([reserve()?, reserve()?])
 }
 
 fn is_healthy(address: &str) -> io::Result<bool> {

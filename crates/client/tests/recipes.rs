@@ -99,7 +99,7 @@ async fn despite_cancellation<T>(mut next: impl AsyncFnMut() -> T) -> T {
 #[tokio::test]
 async fn streams_make_progress_although_next_is_always_canceled() {
     let (_server, client, sessions) = start(1).await;
-    let lease = client.lease_grant(2, 0).await.expect("a lease").id;
+    let lease = client.lease_grant(5, 0).await.expect("a lease").id;
     let mut keep_alive = client.lease_keep_alive(lease);
     for _ in 0..2 {
         let renewal = despite_cancellation(async || keep_alive.next().await).await;

@@ -114,8 +114,7 @@ fn a_transaction_may_lack_its_last_newline() {
 /// T-23.
 #[test]
 fn a_watch_reports_an_unreachable_endpoint() {
-    let closed =
-        std::net::TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address").to_string();
+    let closed = cetera_testbed::process::free_address();
     let mut child = Command::new(env!("CARGO_BIN_EXE_etcdctl"))
         .args(["--endpoints", &closed, "--dial-timeout=100ms", "watch", "a"])
         .stderr(Stdio::piped())

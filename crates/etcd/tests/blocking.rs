@@ -9,7 +9,7 @@ use std::time::Duration;
 fn futures_and_streams_support_blocking_waits() {
     let server = Server::start().expect("a server");
     let client = Client::new(server.endpoint()).expect("an address");
-    let lease = client.lease(Duration::from_secs(3)).wait().expect("a lease");
+    let lease = client.lease(Duration::from_secs(5)).wait().expect("a lease");
     let mut events = client.watch("a").wait().expect("a watch");
     client.put("a", "b").lease(&lease).wait().expect("a put");
     assert!(matches!(events.try_next().wait(), Ok(Some(Event::Put(kv))) if kv.value == "b"));

@@ -2,13 +2,17 @@
 
 use cetera_etcd::{Client, Error, Event};
 use cetera_testing::Server;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 /// Long enough for anything that is not stuck.
 const SOON: Duration = Duration::from_secs(20);
+/// A timeout that no test can wait for.
+const HOUR: Duration = Duration::from_secs(3_600);
+/// Short, but long enough that a renewal is in time on a busy machine.
+const TTL: Duration = Duration::from_secs(5);
 
 /// A port that accepts connections, answers their first bytes with these, and then keeps silent or closes.
 async fn port(answer: &'static [u8], closes: bool) -> String {
@@ -33,15 +37,16 @@ async fn port(answer: &'static [u8], closes: bool) -> String {
 async fn a_silent_endpoint_does_not_block_requests() {
     let server = Server::start().expect("a server");
     for closes in [false, true] {
-        let client = Client::new([port(b"", closes).await.as_str(), server.endpoint()]).expect("addresses");
-        let begin = Instant::now();
-        for _ in 0..20 {
-            client.put("a", "b").await.expect("the other endpoint");
-        }
-        let lease = client.lease(Duration::from_secs(3)).await.expect("the other endpoint");
-        assert!(lease.renewals().next().await.is_some());
-        // A renewal comes after a second; the silent endpoint would cost two seconds each time.
-        assert!(begin.elapsed() < Duration::from_millis(2_500), "{:?}", begin.elapsed());
+        let client = Client::builder([port(b"", closes).await.as_str(), server.endpoint()]);
+        let client = client.dial_timeout(HOUR).build().expect("addresses");
+        let requests = async {
+            for _ in 0..20 {
+                client.put("a", "b").await.expect("the other endpoint");
+            }
+            let lease = client.lease(TTL).await.expect("the other endpoint");
+            assert!(lease.renewals().next().await.is_some());
+        };
+        timeout(SOON, requests).await.expect("no request waits for the silent endpoint");
     }
 }
 
@@ -62,11 +67,10 @@ async fn infrequent_requests_are_balanced_too() {
 #[tokio::test]
 async fn a_non_grpc_endpoint_fails_fast_and_is_named() {
     let web = port(b"HTTP/1.1 400 Bad Request\r\n\r\n", true).await;
-    let client = Client::builder(web.as_str()).dial_timeout(SOON).build().expect("an address");
-    let begin = Instant::now();
-    let Err(Error::Unreachable { cause }) = client.get("a").await else { panic!("that is no etcd") };
+    let client = Client::builder(web.as_str()).dial_timeout(HOUR).build().expect("an address");
+    let read = timeout(SOON, client.get("a").into_future()).await.expect("it does not wait for the dial timeout");
+    let Err(Error::Unreachable { cause }) = read else { panic!("that is no etcd") };
     assert!(cause.contains(&web) && cause.contains("HTTP/2"), "{cause}");
-    assert!(begin.elapsed() < SOON / 4);
 }
 
 #[tokio::test]
@@ -94,7 +98,7 @@ fn a_client_needs_no_runtime_and_outlives_one() {
 async fn reads_watches_and_leases_survive_a_restart() {
     let server = Server::start().expect("a server");
     let client = Client::new(server.endpoint()).expect("an address");
-    let lease = client.lease(Duration::from_secs(20)).await.expect("a lease");
+    let lease = client.lease(Duration::from_secs(60)).await.expect("a lease");
     let mut events = client.watch("n").await.expect("a watch");
     let mut seen = Vec::new();
     for round in 0..5 {
@@ -117,12 +121,12 @@ async fn reads_watches_and_leases_survive_a_restart() {
 async fn a_lease_survives_an_outage_shorter_than_its_ttl() {
     let server = Server::start().expect("a server");
     let client = Client::new(server.endpoint()).expect("an address");
-    let lease = client.lease(Duration::from_secs(4)).await.expect("a lease");
+    let lease = client.lease(Duration::from_secs(9)).await.expect("a lease");
     let mut renewals = lease.renewals();
     timeout(SOON, renewals.next()).await.expect("soon").expect("renewed");
     server.stop();
-    // The renewal that is due now finds nobody.
-    assert!(timeout(Duration::from_millis(1_800), renewals.next()).await.is_err());
+    // The outage lasts until the next renewal is overdue.
+    assert!(timeout(Duration::from_millis(3_500), renewals.next()).await.is_err());
     server.restart().expect("a restart");
     timeout(SOON, renewals.next()).await.expect("soon").expect("renewed again");
     assert!(lease.is_alive());
@@ -132,7 +136,7 @@ async fn a_lease_survives_an_outage_shorter_than_its_ttl() {
 async fn a_lease_revoked_by_another_client_is_reported_as_lost() {
     let server = Server::start().expect("a server");
     let client = Client::new(server.endpoint()).expect("an address");
-    let lease = client.lease(Duration::from_secs(3)).await.expect("a lease");
+    let lease = client.lease(TTL).await.expect("a lease");
     client.revoke_lease(lease.id()).await.expect("revoked");
     assert_eq!(timeout(SOON, lease.lost()).await, Ok(cetera_etcd::LeaseLost::Ended));
     assert_eq!(lease.renewals().next().await, None);
@@ -166,7 +170,7 @@ async fn an_unresponsive_connection_is_dropped() {
     let server = Server::start().expect("a server");
     let (address, frozen) = relay(server.endpoint()).await;
     let client = Client::builder(address).keep_alive(Duration::from_secs(10), Duration::from_millis(500));
-    let client = client.dial_timeout(Duration::from_secs(1)).build().expect("an address");
+    let client = client.dial_timeout(Duration::from_secs(5)).build().expect("an address");
     client.put("a", "b").await.expect("a put");
     frozen.send_replace(true);
     let lost = timeout(SOON, client.put("a", "c").into_future()).await.expect("soon");

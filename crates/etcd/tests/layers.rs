@@ -2,12 +2,16 @@
 
 use crate::common::{Gate, until};
 use cetera_etcd::{Client, Compare, Get, Put, Txn};
+use cetera_testbed::wait::TIMEOUT;
 use cetera_testing::Server;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::timeout;
 
 const TTL: Duration = Duration::from_secs(5);
+/// A TTL that no test can wait for.
+const HOUR: Duration = Duration::from_secs(3_600);
 
 fn client(server: &Server) -> Client {
     Client::new(server.endpoint()).expect("an address")
@@ -76,19 +80,20 @@ async fn leased_keys_are_read_from_the_cache() {
 #[tokio::test]
 async fn writers_wait_for_a_lease_holder_at_most_its_ttl() {
     let server = Server::start().expect("a server");
-    let gate = Gate::to(server.endpoint()).await;
-    let ttl = Duration::from_secs(2);
-    let holder = Client::new(&gate.endpoint).expect("an address").leasing("leasing/", ttl).await.expect("a session");
-    let writer = client(&server).leasing("leasing/", ttl).await.expect("a session");
-    holder.get("a").await.expect("read");
+    let writer = client(&server).leasing("leasing/", HOUR).await.expect("a session");
+    let reachable = client(&server).leasing("leasing/", HOUR).await.expect("a session");
+    reachable.get("a").await.expect("read");
+    assert!(held(&server, "a").await);
+    let put = timeout(TIMEOUT, writer.put("a", "1").into_future()).await;
+    put.expect("a reachable holder releases the key").expect("written");
 
-    let began = Instant::now();
-    writer.put("a", "1").await.expect("the holder lets go");
-    assert!(began.elapsed() < ttl / 2, "{:?}", began.elapsed());
-    until("it is held again", || async { held(&server, "a").await || holder.get("a").await.is_err() }).await;
+    let gate = Gate::to(server.endpoint()).await;
+    let holder = Client::new(&gate.endpoint).expect("an address").leasing("leasing/", TTL).await.expect("a session");
+    holder.get("c").await.expect("read");
+    assert!(held(&server, "c").await);
     gate.close();
-    writer.put("a", "2").await.expect("the holder's time runs out");
-    assert!(!held(&server, "a").await);
+    timeout(TIMEOUT, writer.put("c", "2").into_future()).await.expect("the holder's lease expires").expect("written");
+    assert!(!held(&server, "c").await);
 
     // One that ends lets go at once.
     writer.get("b").await.expect("read");
@@ -114,7 +119,7 @@ async fn cached_reads_are_never_stale() {
         }
         let mut running = tokio::task::JoinSet::new();
         for of in 0..clients {
-            let client = client(&server).leasing("leasing/", TTL).await.expect("a session");
+            let client = client(&server).leasing("leasing/", 6 * TTL).await.expect("a session");
             for task in 0..tasks {
                 running.spawn(read_and_write(client.clone(), Arc::clone(&written), (of * tasks + task) as u64 + 1));
             }
@@ -152,7 +157,7 @@ async fn read_and_write(client: Client, written: Arc<Vec<AtomicI64>>, seed: u64)
             }
             4 => {
                 // Given up, it may still take effect, or not.
-                let _ = tokio::time::timeout(Duration::from_micros((random >> 20) % 1000), put()).await;
+                let _ = timeout(Duration::from_micros((random >> 20) % 1000), put()).await;
                 continue;
             }
             _ => {

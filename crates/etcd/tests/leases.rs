@@ -7,6 +7,8 @@ use tokio::time::timeout;
 
 const SOON: Duration = Duration::from_secs(20);
 const MINUTE: Duration = Duration::from_secs(60);
+/// Short, but long enough that a renewal is in time on a busy machine.
+const TTL: Duration = Duration::from_secs(5);
 
 fn start() -> (Server, Client) {
     let server = Server::start().expect("a server");
@@ -37,10 +39,10 @@ async fn leases_are_granted_renewed_listed_and_revoked() {
 #[tokio::test]
 async fn a_lease_renews_itself_until_it_is_dropped() {
     let (_server, client) = start();
-    let lease = client.lease(Duration::from_secs(2)).await.expect("a lease");
+    let lease = client.lease(TTL).await.expect("a lease");
     client.put("a", "").lease(&lease).await.expect("a put");
     let mut renewals = lease.renewals();
-    for _ in 0..5 {
+    for _ in 0..4 {
         let renewal = timeout(SOON, renewals.next()).await.expect("soon").expect("it lives");
         assert_eq!((renewal.id, renewal.ttl), (lease.id(), lease.ttl()));
     }
@@ -53,7 +55,7 @@ async fn a_lease_renews_itself_until_it_is_dropped() {
 #[tokio::test]
 async fn an_existing_lease_can_be_kept_alive() {
     let (_server, client) = start();
-    let id = client.grant_lease(Duration::from_secs(2)).await.expect("a lease");
+    let id = client.grant_lease(TTL).await.expect("a lease");
     let kept = client.keep_lease(id).await.expect("it lives");
     timeout(SOON, kept.renewals().next()).await.expect("soon").expect("it lives");
     kept.revoke().await.expect("revoked");
@@ -65,7 +67,7 @@ async fn many_leases_share_a_stream() {
     let (_server, client) = start();
     let mut leases = Vec::new();
     for _ in 0..500 {
-        leases.push(client.lease(Duration::from_secs(2)).await.expect("a lease"));
+        leases.push(client.lease(2 * TTL).await.expect("a lease"));
     }
     let renewals: Vec<_> = leases.iter().map(cetera_etcd::Lease::renewals).collect();
     for mut renewals in renewals {

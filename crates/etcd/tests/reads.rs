@@ -200,7 +200,8 @@ async fn streaming_falls_back_to_pagination() {
 
 #[tokio::test]
 async fn an_interrupted_stream_resumes_after_the_last_key() {
-    let streams = AtomicUsize::new(0);
+    let streams = Arc::new(AtomicUsize::new(0));
+    let opened = Arc::clone(&streams);
     let answers = move |path: &str, _: Option<&str>| match (path, streams.load(Ordering::Relaxed)) {
         (RANGE, 0) => Reply::Message(framed(&range_response("a", true))),
         (RANGE_STREAM, 0) => {
@@ -217,7 +218,11 @@ async fn an_interrupted_stream_resumes_after_the_last_key() {
     let client = Client::new(address).expect("an address");
     let reading = keys(&client);
     tokio::pin!(reading);
-    // It has the second key, and waits for the third.
+    tokio::select! {
+        keys = &mut reading => panic!("the read ended early: {keys:?}"),
+        () = crate::common::until("the stream opens", || async { opened.load(Ordering::Relaxed) == 1 }) => {}
+    }
+    // It receives the second key, and waits for the third.
     let waits = tokio::time::timeout(Duration::from_millis(300), &mut reading).await;
     waits.expect_err("the stream is open");
     let breaks = client.with_timeout(Duration::from_secs(5));

@@ -7,9 +7,9 @@ use cetera_etcd::raw::proto::etcdserverpb::{
 use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::raw::{RetryPolicy, Status};
 use cetera_etcd::{Client, Code, Endpoints, Error};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -156,24 +156,31 @@ async fn a_stalled_login_is_retried() {
     read.expect("another login is tried soon").expect("logged in");
 }
 
-/// Another member may say nothing for long.
+/// A login at another member could stall.
 #[tokio::test]
 async fn a_rejected_token_is_refreshed_at_the_same_member() {
     let valid = Arc::new(AtomicUsize::new(1));
-    let (good, _) = with_users(Arc::clone(&valid)).await;
-    let (silent, _) = serve(Arc::new(|path, _| match path {
-        AUTHENTICATE => Reply::Open(Vec::new()),
+    let (good, logins) = with_users(Arc::clone(&valid)).await;
+    // For each login at the silent member, the number of logins that the good one had received before it.
+    let stalled = Arc::new(Mutex::new(Vec::new()));
+    let (record, good_logins) = (Arc::clone(&stalled), Arc::clone(&logins));
+    let (silent, _) = serve(Arc::new(move |path, _| match path {
+        AUTHENTICATE => {
+            record.lock().expect("no panic").push(good_logins.load(Ordering::SeqCst));
+            Reply::Open(Vec::new())
+        }
         _ => Reply::Status(14, "etcdserver: no leader"),
     }))
     .await;
     let client = logged_in([good, silent]);
     client.get("a").await.expect("logged in");
-    let begun = Instant::now();
-    for _ in 0..20 {
+    for round in 0..20 {
+        stalled.lock().expect("no panic").clear();
+        let before = logins.load(Ordering::SeqCst);
         valid.fetch_add(1, Ordering::SeqCst);
         client.get("a").await.expect("logged in");
+        assert!(!stalled.lock().expect("no panic").contains(&before), "round {round} tried the silent member first");
     }
-    assert!(begun.elapsed() < Duration::from_secs(1), "a login waited for the silent one: {:?}", begun.elapsed());
 }
 
 #[tokio::test]
@@ -230,7 +237,8 @@ async fn a_configured_token_is_sent() {
 #[tokio::test]
 async fn require_leader_fails_without_a_leader() {
     let (address, _) = serve(Arc::new(|_, _| Reply::Status(14, "etcdserver: no leader"))).await;
-    let client = Client::new(address).expect("an address").with_timeout(Duration::from_millis(300));
+    let client = Client::new(address).expect("an address").with_timeout(Duration::from_secs(60));
     assert_eq!(client.require_leader().watch("a").await.map(drop), Err(Error::NoLeader));
+    let client = client.with_timeout(Duration::from_millis(300));
     assert_eq!(client.watch("a").await.map(drop), Err(Error::DeadlineExceeded), "others wait for one");
 }

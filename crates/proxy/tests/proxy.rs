@@ -172,7 +172,7 @@ async fn a_lease_lives_only_while_a_client_renews_it() {
     let _turn = TURN.lock().await;
     let server = Server::start().expect("a member");
     let client = client(proxy(&[server.endpoint()], options()).await);
-    let lease = client.lease(Duration::from_secs(2)).await.expect("a lease");
+    let lease = client.lease(Duration::from_secs(5)).await.expect("a lease");
     client.put("alive", "").lease(&lease).await.expect("written");
     let mut renewals = lease.renewals();
     for _ in 0..4 {

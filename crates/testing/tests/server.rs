@@ -28,23 +28,22 @@ async fn get(client: &Client, key: &str) -> Option<String> {
     answer.kvs.first().map(|kv| String::from_utf8(kv.value.to_vec()).expect("text"))
 }
 
-/// The best of some starts: others may keep the machine busy, but nothing in a start waits for a clock.
+/// A busy machine delays some starts, but a start that waits for a timer is slow every time.
 #[test]
 fn a_server_starts_in_less_than_50_ms() {
-    let best = |options: Options| {
-        let start = || {
-            let begun = Instant::now();
-            let server = options.clone().start().expect("a server");
-            let took = begun.elapsed();
-            drop(server);
-            took
-        };
-        (0..20).map(|_| start()).min().expect("some")
-    };
     let directory = tempfile::tempdir().expect("a directory");
-    let (in_memory, on_disk) = (best(Options::new()), best(Options::new().directory(&directory)));
-    println!("in memory {in_memory:?}, on a directory {on_disk:?}");
-    assert!(in_memory.max(on_disk) < Duration::from_millis(50), "{in_memory:?}, {on_disk:?}");
+    for options in [Options::new(), Options::new().directory(&directory)] {
+        let first = Instant::now();
+        loop {
+            let begun = Instant::now();
+            let _server = options.clone().start().expect("a server");
+            let took = begun.elapsed();
+            if took < Duration::from_millis(50) {
+                break;
+            }
+            assert!(first.elapsed() < 3 * PATIENCE, "every start was slow; the last took {took:?}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ async fn guarded(bcrypt_cost: &str) -> (Server, Client) {
 async fn a_lease_expires_and_clients_log_in_again_after_a_restart() {
     let (server, root) = guarded("4").await;
     let one = user(&server, "u1", "secret");
-    let lease = one.grant_lease(Duration::from_secs(2)).await.expect("granted");
+    let lease = one.grant_lease(Duration::from_secs(4)).await.expect("granted");
     let written = one.execute(Put::new("u1/short", "").lease(lease)).await.expect("its own").revision();
     server.restart().expect("the same port");
     let mut changes = root.watch("u1/short").from_revision(written + 1).await.expect("it logs in again");

@@ -120,8 +120,10 @@ mod tests {
         assert!(tokio::time::timeout(Duration::ZERO, &mut refused).await.is_err());
         assert_eq!(acceptor.places.available_permits(), 0);
         let (near, far) = tokio::io::duplex(64 << 10);
+        // This clone shares the slot, and leaves time for a real handshake.
+        let patient = Acceptor { patience: Duration::from_secs(60), ..acceptor.clone() };
         let (refused, accepted, connected) =
-            tokio::join!(refused, acceptor.accept(far, None), tls.connect("localhost", near));
+            tokio::join!(refused, patient.accept(far, None), tls.connect("localhost", near));
         assert_eq!(refused.err().as_deref(), Some("TLS handshake timeout"));
         assert!(accepted.is_ok() && connected.is_ok());
     }

@@ -41,7 +41,9 @@ impl Etcd {
     /// Starts a cluster with extra flags for each member.
     pub async fn start_with(members: usize, flags: &[&str]) -> Etcd {
         let dir = tempfile::tempdir().expect("create a directory");
-        let flags = flags.iter().map(|&flag| flag.to_owned()).collect();
+        // Short timers speed up a sole member's start. In a larger cluster, they cause elections on a busy machine.
+        let timers: &[&str] = if members == 1 { &["--heartbeat-interval=20", "--election-timeout=200"] } else { &[] };
+        let flags = timers.iter().chain(flags).map(|&flag| flag.to_owned()).collect();
         let mut etcd = Etcd { endpoints: Vec::new(), members: Vec::new(), initial_cluster: String::new(), flags, dir };
         for place in Place::group(members, 0).expect("allocate ports") {
             etcd.start_member(place, "new");
@@ -67,7 +69,7 @@ impl Etcd {
     fn start_member(&mut self, place: Place, state: &str) {
         self.endpoints.push(place.client.clone());
         self.initial_cluster.clone_from(&place.cluster);
-        let flags = ["--heartbeat-interval=20", "--election-timeout=200", "--initial-cluster-state", state];
+        let flags = ["--initial-cluster-state", state];
         let launch = etcd_launch(&self.dir.path().join(&place.name), place).with_flags(flags).with_flags(&self.flags);
         self.members.push(launch.start().expect("start etcd"));
     }

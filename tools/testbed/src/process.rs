@@ -349,7 +349,7 @@ static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 static RESERVED: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 
 /// Covers the servers that a process runs at once, and stays far below the limit on open files.
-const RESERVED_MAX: usize = 128;
+const RESERVED_MAX: usize = 256;
 
 /// Returns a loopback `host:port` that nothing listens on.
 pub fn free_address() -> String {
@@ -358,9 +358,11 @@ pub fn free_address() -> String {
 
 /// Returns a free port below the ephemeral range, so that no outgoing connection can take it while its server is down.
 /// A client of that server could otherwise connect to itself.
+///
+/// The Go and browser tests reserve ports of the same range in the same way. `cetera dev` searches above it.
 pub(crate) fn free_port() -> io::Result<u16> {
-    const FIRST: u64 = 20_000;
-    const PAST: u64 = 32_000;
+    const FIRST: u64 = 11_000;
+    const PAST: u64 = 20_000;
     const TRIES: usize = 200;
     let mut allocated = ALLOCATED.lock().unwrap_or_else(PoisonError::into_inner);
     let mut rng = Rng::new(u64::from(std::process::id()) ^ since_boot() ^ ((allocated.len() as u64) << 40));
@@ -379,6 +381,14 @@ pub(crate) fn free_port() -> io::Result<u16> {
 fn since_boot() -> u64 {
     let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     text.split_whitespace().next().and_then(|s| s.replace('.', "").parse().ok()).unwrap_or(0)
+}
+
+/// Returns the CPU time that the calling thread has used. Unlike elapsed time, it does not depend on the machine's load.
+pub fn thread_cpu() -> Duration {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: the pointer is valid, and clock_gettime writes only to it.
+    check(unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &mut time) }).expect("read the CPU clock");
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 /// Binds a socket for a server's `NOTIFY_SOCKET`, replacing any earlier one at `path`.

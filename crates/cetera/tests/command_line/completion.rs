@@ -1,5 +1,6 @@
 //! Tests key completion, directly and in each shell.
 
+use cetera_testbed::wait::eventually;
 use rustix::process::Signal;
 
 use crate::store::Store;
@@ -10,17 +11,25 @@ with_both_servers!(keys_are_completed_quietly, bash_completes_keys);
 fn keys_are_completed_quietly(store: &Store) {
     store.put_keys(r"/app/a /app/db/x '/app/$(id)' '/app/\n' '/app/\xff'");
     let (found, none) = (("/app/a\t\n/app/db/\t\n:6\n".into(), String::new()), (":4\n".into(), String::new()));
+    // Completion gives up after a second, which a busy machine can exceed.
+    let finds = |store: &Store, script: &str| {
+        eventually(script, || {
+            let output = store.run(script, 0);
+            assert!(output == found || output == none, "{script}: {output:?}");
+            (output == found).then_some(()).ok_or("no keys")
+        });
+    };
     for command in ["etcdctl __complete get", "cetera __complete ctl del --prefix", "cetera __complete ls"] {
-        assert_eq!(store.run(&format!("{command} /app/"), 0), found);
+        finds(store, &format!("{command} /app/"));
     }
     let elsewhere = Store::without_server();
     assert_eq!(elsewhere.run("etcdctl __complete get /app/", 0), none);
     for flag in ["$AT", "'$AT'"] {
         let script = format!("export AT={}; etcdctl __complete --endpoints {flag} get /app/", store.endpoint);
-        assert_eq!(elsewhere.run(&script, 0), found);
+        finds(&elsewhere, &script);
     }
     store.restrict();
-    assert_eq!(store.run("ETCDCTL_USER=ann:pw etcdctl __complete get /app/", 0), found);
+    finds(store, "ETCDCTL_USER=ann:pw etcdctl __complete get /app/");
     assert_eq!(store.run("ETCDCTL_USER=ann etcdctl __complete get /app/", 0), none);
     store.server.as_ref().expect("a server").signal(Signal::STOP.as_raw());
     assert_eq!(store.run("etcdctl __complete get --command-timeout=1h /app/", 0), none);

@@ -72,7 +72,7 @@ fn watch_through_proxy(first: &Place, second: &Place, dir: &Path) -> (Member, Me
 
 #[test]
 fn a_sole_member_serves_renewals_and_reads_while_its_disk_hangs() {
-    const TTL: u64 = 3;
+    const TTL: u64 = 6;
     let dir = tempfile::tempdir().expect("a directory");
     let place = place("one", &dir);
     let member = start(&place, &cluster(&[&place]));
@@ -96,6 +96,8 @@ fn a_sole_member_serves_renewals_and_reads_while_its_disk_hangs() {
     wait::until("the lease to outlive its TTL", || {
         renew();
         assert_eq!(get(&place, "session"), "alive");
+        // Each round starts two processes.
+        std::thread::sleep(Duration::from_millis(200));
         hung.elapsed() > Duration::from_secs(TTL)
     });
     assert_ne!(get(&place, "key"), value, "the put was applied without a sync");

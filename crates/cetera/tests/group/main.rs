@@ -274,15 +274,14 @@ fn a_cluster_is_replaced_in_place_by_one_with_another_token() {
 fn a_member_that_waits_for_its_peers_exits_on_sigterm() {
     let dir = tempfile::tempdir().expect("a directory");
     let places = three(&dir);
-    let alone = places[0].start(&[&cluster(&places.each_ref())]);
+    // The request timeout derives from this one, so a member that waited for it would outlast `await_exit`.
+    let alone = places[0].start(&[&cluster(&places.each_ref()), "--election-timeout=50000"]);
     alone.await_log("starting local member");
     alone.await_log("opened data directory");
-    let began = Instant::now();
     alone.signal(SIGTERM);
     let (status, log) = alone.await_exit();
     assert_eq!(status.signal(), Some(15), "{log}");
     assert!(!log.contains("ready to serve client requests"), "{log}");
-    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
 }
 
 /// The id in the first column of `member list` of the member with this peer URL.

@@ -15,6 +15,7 @@ use super::member::{Member, Place, ctl, until};
 const SYNC: Duration = Duration::from_secs(1);
 /// The other may have gone down before its acknowledgement left; then nothing is removed, and it is tried anew.
 const ATTEMPTS: usize = 5;
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 fn place(name: &'static str, dir: &tempfile::TempDir) -> Place {
     Place { binary: env!("CARGO_BIN_EXE_cetera-faults").into(), ..Place::new(name, dir.path()) }
@@ -77,7 +78,9 @@ fn the_other_goes_on(restarts: bool) -> Option<()> {
         }
     };
     // The follower syncs the put, and then its commit index. That sync must not be taken for the removal's.
-    while syncs(other) < before_put + 2 && began.elapsed() < 3 * SYNC {}
+    while syncs(other) < before_put + 2 && began.elapsed() < 3 * SYNC {
+        thread::sleep(POLL_INTERVAL);
+    }
 
     let before = syncs(other);
     let ask = |arguments: &[&str]| {
@@ -86,7 +89,9 @@ fn the_other_goes_on(restarts: bool) -> Option<()> {
         thread::spawn(move || ctl(&endpoint, &arguments.iter().map(String::as_str).collect::<Vec<_>>()))
     };
     let removes = ask(&["member", "remove", &id]);
-    while syncs(other) == before {}
+    while syncs(other) == before {
+        thread::sleep(POLL_INTERVAL);
+    }
     drop(follows);
     // The log of the removed one is the longer one.
     let puts = ask(&["put", "more", "value", "--command-timeout=2s"]);

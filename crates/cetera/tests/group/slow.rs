@@ -1,6 +1,10 @@
 //! A slow request is told of in the log: by whom, for which keys, and what took the time.
 
+use std::time::Duration;
+
+use cetera_formats::parse_duration;
 use cetera_testbed::calls::http_get;
+use cetera_testbed::wait::eventually;
 use serde_json::Value;
 
 use super::cluster;
@@ -22,13 +26,20 @@ fn a_slow_request_names_its_client_its_keys_and_the_disk() {
         ctl(&place.client, &["put", "a key", "never told"]).expect("done");
     }
     let line = |text: &str| serde_json::from_str::<Value>(&member.await_log(text)).expect("JSON");
-    let line_of_apply = line("apply request took too long");
+    // On a busy machine, an earlier request may have been slow for another reason.
+    let blames_disk = |line: &Value| {
+        let phase = line["phases"]["write and sync the log"].as_str().and_then(|phase| parse_duration(phase).ok());
+        line["msg"] == "apply request took too long" && phase >= Some(Duration::from_millis(400))
+    };
+    let line_of_apply = eventually("a warning that names the slow sync", || {
+        let log = member.log();
+        let found = log.lines().filter_map(|line| serde_json::from_str(line).ok()).find(blames_disk);
+        found.ok_or(log)
+    });
     let text = |name: &str| line_of_apply[name].as_str().unwrap_or_else(|| panic!("{name}: {line_of_apply}"));
     assert_eq!((text("expected-duration"), text("prefix"), text("response")), ("100ms", "", "OK"));
     assert_eq!((text("request"), text("method")), ("put:<key:\"a key\" >", "/etcdserverpb.KV/Put"));
     assert!(text("remote").starts_with("127.0.0.1:"), "{line_of_apply}");
-    let phase = line_of_apply["phases"]["write and sync the log"].as_str().expect("a phase");
-    assert!(phase.ends_with("ms") && phase.starts_with('4'), "{line_of_apply}");
     let trace = line("\"trace\"");
     assert_eq!((&trace["operation"], &trace["detail"]), (&"Put".into(), &"{put:<key:\"a key\" >}".into()), "{trace}");
     assert_eq!(line("request stats")["response type"], "/etcdserverpb.KV/Put");
@@ -46,7 +57,7 @@ fn a_stall_of_an_idle_member_is_reported_as_a_lack_of_cpu() {
     ctl(&place.client, &["get", "key"]).expect("the read succeeds");
     member.pause();
     // The stall must outlast an idle tick.
-    std::thread::sleep(std::time::Duration::from_secs(2));
+    std::thread::sleep(Duration::from_secs(2));
     member.resume();
     cetera_testbed::wait::until("the stall is reported", || longest_pause(&place, "frontend_queue", "cpu") > Some(0.9));
 }

@@ -87,7 +87,7 @@ fn check_reports_what_it_can_about_an_etcd_cluster() {
 
     let stopped = (leader + 1) % 3;
     cluster.members[stopped].kill();
-    let report = migrate(&cluster.members[leader], &["check", "--user=root:pw", "--dial-timeout=1s"]);
+    let report = migrate(&cluster.members[leader], &["check", "--user=root:pw", "--dial-timeout=4s"]);
     assert_eq!(codes(&report, "blocker"), ["unreachable"]);
     assert_eq!(report["cluster"]["members"][stopped]["reachable"], false);
     assert_eq!(report["cluster"]["tolerates_one_down"], false);

@@ -95,7 +95,7 @@ async fn dropping_the_guard_releases_the_lock() -> Result<(), Error> {
 #[tokio::test]
 async fn a_waiter_fails_when_its_session_is_lost() -> Result<(), Error> {
     let holder = client().mutex("/lost").lock().await?;
-    let session = Session::with_ttl(&client(), Duration::from_secs(2)).await?;
+    let session = Session::with_ttl(&client(), Duration::from_secs(5)).await?;
     let waiting = tokio::spawn({
         let mutex = Mutex::new(&session, "/lost");
         async move { mutex.lock().await }

@@ -457,7 +457,7 @@ mod tests {
         let leases: Vec<(i64, i64)> = (1..=MANY).map(|id| (id, 60)).collect();
         let mut lessor = lessor(&leases);
         let (mut ended, mut recorded) = (0, 0);
-        let started = std::time::Instant::now();
+        let cpu_before = cetera_testbed::process::thread_cpu();
         while recorded < MANY as usize {
             let some = lessor.unrecorded(30_000, 100).len();
             assert!(some > 0 && some <= 100);
@@ -469,7 +469,8 @@ mod tests {
             ended += some;
         }
         // Rescanning all remaining leases on each call would take minutes.
-        assert!(started.elapsed() < std::time::Duration::from_secs(20));
+        let cpu = cetera_testbed::process::thread_cpu() - cpu_before;
+        assert!(cpu.as_secs() < 20, "{cpu:?}");
     }
 
     #[test]

@@ -458,7 +458,8 @@ fn the_listen_backlog_holds_a_burst_of_connections() {
     let bound = Bound::bind(&Url::parse("http://localhost:0").expect("valid"), Serving::All).expect("a free port");
     let clients = allowed.trim().parse::<usize>().expect("a number").min(300);
     let address = bound.address().expect("TCP");
-    let connect = |_| std::net::TcpStream::connect_timeout(&address, Duration::from_secs(1));
+    // The test accepts no connection, so one that exceeds the backlog never completes.
+    let connect = |_| std::net::TcpStream::connect_timeout(&address, Duration::from_secs(30));
     let connected = (0..clients).map(connect).collect::<Result<Vec<_>, _>>();
     assert_eq!(connected.expect("nobody is turned away").len(), clients);
 }

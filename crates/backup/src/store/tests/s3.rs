@@ -145,7 +145,7 @@ fn a_stalled_download_resumes_while_it_makes_progress() {
             (Some("bytes=3-"), Some("\"1\"")) => rest.to_owned(),
             _ => response(200, "abcdef").replace("def", ""),
         });
-        std::thread::spawn(move || read(&open_with(&mock.url, Duration::from_secs(1)), "a"))
+        std::thread::spawn(move || read(&open_with(&mock.url, Duration::from_secs(3)), "a"))
     };
     let rest = "HTTP/1.1 206 X\r\nContent-Range: bytes 3-5/6\r\nContent-Length: 3\r\n\r\ndef";
     let downloads =

@@ -53,7 +53,7 @@ mod tests {
         let (cert, key) = (dir.path().join("cert.pem"), dir.path().join("key.pem"));
         std::fs::write(&cert, identity.cert.pem()).unwrap();
         std::fs::write(&key, identity.signing_key.serialize_pem()).unwrap();
-        let url = format!("https://{}", TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap());
+        let url = format!("https://{}", cetera_testbed::process::free_address());
         let options = cetera_testing::Options::new().flag("listen-metrics-urls", &url);
         let _server =
             options.flag("cert-file", cert.to_str().unwrap()).flag("key-file", key.to_str().unwrap()).start().unwrap();
