@@ -2,14 +2,15 @@
 //! [`event::Effects`].
 //!
 //! [`node`] is the main loop, and owns the Raft group and the replicated state. Its components each have a module:
-//! leases, proposals, log writes, checkpoints, compaction, snapshots, state health, failover and leadership transfer.
-//! Each owns its data and does not depend on the loop.
+//! leases, proposals, log writes, the apply queue, the record writer, checkpoints, compaction, snapshots, state health,
+//! failover and leadership transfer. Each owns its data and does not depend on the loop.
 //!
 //! Invariant: this crate uses no async runtime, socket, RPC library or clock, and accesses files only through the
 //! storage crate's file system trait. A whole cluster can therefore run inside a test from one seed.
 
 #![forbid(unsafe_code)]
 
+mod apply_queue;
 pub mod auto;
 mod busy;
 mod checkpoint_sink;
@@ -38,6 +39,7 @@ mod plants;
 mod proposals;
 pub mod published;
 mod read;
+mod record_writer;
 pub mod recovery;
 pub mod replay;
 mod replies;

@@ -53,6 +53,7 @@ pub(crate) use self::config::Disk;
 pub use self::config::NodeConfig;
 use self::publish::{NodeStatus, published_state};
 pub use self::stall::BUSY_CONTEXT;
+use crate::apply_queue::ApplyQueue;
 use crate::checkpoints::Checkpoints;
 use crate::clock::Clock;
 use crate::compaction::Compaction;
@@ -65,7 +66,6 @@ use crate::freshness::Confirmations;
 use crate::health::Health;
 pub use crate::health::Trust;
 use crate::history::Peers;
-use crate::job::Job;
 use crate::leader::Leader;
 use crate::leases::Leases;
 use crate::limits;
@@ -76,6 +76,7 @@ use crate::plants;
 use crate::proposals::Proposals;
 use crate::published::Published;
 use crate::read::Reads;
+use crate::record_writer::RecordWriter;
 use crate::retention::Retention;
 use crate::snapshot::{IncomingSnapshots, OutgoingSnapshots};
 use crate::transfers::Transfers;
@@ -106,22 +107,10 @@ pub struct Node {
     writes: LogWrites,
     disks: Disks,
     confirmations: Confirmations,
-    /// When the job that writes the revision log was created, until it ends.
-    writing_records_ms: Option<u64>,
-    /// When the next such job is due.
-    records_due_ms: u64,
-    /// The job, until the write-ahead log is durable through this index.
-    unlogged_records: Option<(u64, Job)>,
+    apply_queue: ApplyQueue,
+    record_writer: RecordWriter,
     /// Exports that wait for the log to reach their index.
     exports: VecDeque<(u64, Ticket, Reply)>,
-    /// Committed entries that are not applied yet, and their size.
-    committed: VecDeque<Entry>,
-    committed_bytes: usize,
-    /// Whether a ready was processed since the last apply.
-    has_readies: bool,
-    /// Since when apply waits for records to be loaded, if it does, and the last entry that waited.
-    loading_ms: Option<u64>,
-    loaded_index: u64,
     /// Whether background slices wait for records to be loaded.
     is_slice_loading: bool,
 
@@ -218,15 +207,9 @@ impl Node {
             writes: LogWrites::new(hard_state),
             disks: Disks::default(),
             confirmations,
-            writing_records_ms: None,
-            records_due_ms: 0,
-            unlogged_records: None,
+            apply_queue: ApplyQueue::default(),
+            record_writer: RecordWriter::new(config.tick_ms, config.records_write_bytes()),
             exports: VecDeque::new(),
-            committed: VecDeque::new(),
-            committed_bytes: 0,
-            has_readies: false,
-            loading_ms: None,
-            loaded_index: 0,
             is_slice_loading: false,
             quarantine: Quarantine::new(health.is_fenced(), &state),
             health,
@@ -515,13 +498,7 @@ impl Node {
         for read in ready.reads {
             self.reads.confirmed(&read.context, read.index);
         }
-        self.committed_bytes += ready.committed.iter().map(|entry| entry.data.len()).sum::<usize>();
-        if self.committed.is_empty() {
-            self.committed = ready.committed.into();
-        } else {
-            self.committed.extend(ready.committed);
-        }
-        self.has_readies = true;
+        self.apply_queue.push_ready(ready.committed);
         Ok(())
     }
 

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use cetera_bugs::{Bug, is_injected};
+use cetera_mvcc::Cold;
 use cetera_proto::raftpb;
 use cetera_raft::{Entry, EntryKind};
 use cetera_state::LeaseEffect;
@@ -12,6 +13,7 @@ use cetera_state::member::MemberChange;
 use prost::Message as _;
 
 use super::{Node, fatal, has_other_voter, log_bytes};
+use crate::apply_queue::Next;
 use crate::event::{Effects, Fatal, Reply};
 use crate::health::Trust;
 use crate::job::{Job, Loader};
@@ -19,14 +21,14 @@ use crate::limits;
 
 impl Node {
     pub(super) fn apply_committed(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        if !std::mem::take(&mut self.has_readies) && self.committed.is_empty() {
+        if !self.apply_queue.take_due() {
             return Ok(());
         }
-        while !self.waits_for_records(effects)
-            && let Some(entry) = self.committed.pop_front()
-        {
-            self.committed_bytes -= entry.data.len();
-            self.apply_entry(entry, effects)?;
+        while let Some(next) = self.next_to_apply() {
+            match next {
+                Next::Apply(entry) => self.apply_entry(entry, effects)?,
+                Next::Load(cold) => effects.jobs.push(Job::Load(cold, Loader::Apply)),
+            }
         }
         self.group.applied(self.state.applied_index());
         self.peers.decide_from_log(&self.state);
@@ -34,20 +36,10 @@ impl Node {
         Ok(())
     }
 
-    /// Returns whether the next entry must wait for records that are not in memory, and starts loading them. The node
-    /// keeps running meanwhile.
-    fn waits_for_records(&mut self, effects: &mut Effects) -> bool {
-        // Each entry waits at most once, so it is applied even if the records are evicted again.
-        if self.loading_ms.is_none()
-            && !self.health.is_broken()
-            && let Some(entry) = self.committed.front().filter(|entry| entry.index > self.loaded_index)
-            && entry.kind == EntryKind::Normal
-            && let Some(cold) = self.state.cold_records(&entry.data)
-        {
-            (self.loading_ms, self.loaded_index) = (Some(self.now_ms), entry.index);
-            effects.jobs.push(Job::Load(cold, Loader::Apply));
-        }
-        self.loading_ms.is_some()
+    fn next_to_apply(&mut self) -> Option<Next<Cold>> {
+        // A broken state skips requests, so it reads no records.
+        let is_broken = self.health.is_broken();
+        self.apply_queue.next(self.now_ms, |request| if is_broken { None } else { self.state.cold_records(request) })
     }
 
     /// Has new entries logged with this member's flags for as long as apply follows etcd's rules.

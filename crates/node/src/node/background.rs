@@ -121,11 +121,11 @@ impl Node {
     pub(super) fn job_done(&mut self, done: JobDone, effects: &mut Effects) -> Result<(), Fatal> {
         match done {
             JobDone::RecordsWritten { log, error } => {
-                self.writing_records_ms = None;
+                self.record_writer.finished();
                 // The files of a replaced state may be gone.
                 return error.filter(|_| log == self.checkpoints.log()).map_or(Ok(()), |error| Err(Fatal(error)));
             }
-            JobDone::Loaded(Loader::Apply) => self.loading_ms = None,
+            JobDone::Loaded(Loader::Apply) => self.apply_queue.loaded(),
             JobDone::Loaded(Loader::Slices) => self.is_slice_loading = false,
             JobDone::LogSynced => {
                 if !self.checkpoints.log_synced() {

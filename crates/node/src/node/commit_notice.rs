@@ -19,13 +19,13 @@ impl Node {
     /// Broadcasts the commit index before a slow apply, and returns whether it did. The followers then apply at the
     /// same time as the leader. Otherwise they would start when it has finished, and the stall would double.
     pub(super) fn broadcast_commit_before_slow_apply(&mut self, effects: &mut Effects) -> bool {
-        if self.loading_ms.is_some() {
+        if self.apply_queue.is_loading() {
             return false;
         }
-        let requests = self.committed.iter().filter(|entry| entry.kind == EntryKind::Normal);
+        let requests = self.apply_queue.entries().filter(|entry| entry.kind == EntryKind::Normal);
         let deletions: u64 = requests.map(|entry| self.state.deletions(&entry.data)).sum();
         effects.is_slow = deletions >= self.config.long_deletions;
-        self.announce_stall(deletions + self.committed.len() as u64, effects);
+        self.announce_stall(deletions + self.apply_queue.len() as u64, effects);
         let broadcasts = effects.is_slow && self.group.commit_notice() != CommitNotice::Sent;
         if broadcasts {
             self.group.broadcast_commit();

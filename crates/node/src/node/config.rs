@@ -42,6 +42,11 @@ impl NodeConfig {
         self.backlog_bytes / crate::limits::IN_FLIGHT_SHARE
     }
 
+    /// Returns the unwritten revision log bytes at which they are written without waiting for the next tick.
+    pub(super) fn records_write_bytes(&self) -> u64 {
+        crate::limits::RECORDS_WRITE_BYTES.min(self.in_flight_bytes() as u64)
+    }
+
     /// Returns the request timeout in milliseconds (G-13).
     pub fn request_timeout_ms(&self) -> u64 {
         crate::limits::request_timeout_ms(self.election_ms)

@@ -9,7 +9,6 @@ use cetera_storage::revlog::WriteJob;
 
 use super::{Mode, Node};
 use crate::event::{Effects, Rejection, Reply, Ticket};
-use crate::job::Job;
 use crate::limits;
 use crate::replies::reject_all;
 
@@ -17,7 +16,7 @@ impl Node {
     /// Returns how much more data may wait for the disk.
     pub(super) fn backlog_room(&self) -> usize {
         let records = self.state.store().log().unwritten_bytes() as usize;
-        let unapplied = if self.loading_ms.is_some() { self.committed_bytes } else { 0 };
+        let unapplied = self.apply_queue.blocked_bytes();
         self.config.backlog_bytes.saturating_sub(self.writes.bytes() + records + unapplied)
     }
 
@@ -33,19 +32,9 @@ impl Node {
 
     /// Starts writing the revision log once per tick, or sooner if much of it is only in memory.
     pub(super) fn write_records(&mut self, effects: &mut Effects) {
-        let bytes_min = match self.now_ms >= self.records_due_ms {
-            true => 1,
-            false => limits::RECORDS_WRITE_BYTES.min(self.config.in_flight_bytes() as u64),
-        };
-        let log = self.state.store_mut().log_mut();
-        if self.writing_records_ms.is_none() && log.unwritten_bytes() >= bytes_min {
-            (self.writing_records_ms, self.records_due_ms) = (Some(self.now_ms), self.now_ms + self.config.tick_ms);
-            let job = Job::WriteRecords { log: self.checkpoints.log(), job: log.write_job() };
-            self.unlogged_records = Some((self.state.applied_index(), job));
-        }
-        // A salvage takes the records in the files as proof that the log's entries are committed.
-        let durable = self.group.durable_index();
-        effects.jobs.extend(self.unlogged_records.take_if(|(index, _)| *index <= durable).map(|(_, job)| job));
+        let (number, applied_index) = (self.checkpoints.log(), self.state.applied_index());
+        self.record_writer.begin_if_due(self.state.store_mut().log_mut(), number, applied_index, self.now_ms);
+        effects.jobs.extend(self.record_writer.take_logged(self.group.durable_index()));
     }
 
     /// Returns a job that writes the rest of the revision log after a stop, unless the write-ahead log lags behind it.
@@ -79,8 +68,8 @@ impl Node {
         let (now_ms, tick_ms, election_ms) = (self.now_ms, self.config.tick_ms, self.config.election_ms);
         if self.mode == Mode::Running {
             // The revision log may be on another disk, which matters only once it has filled the backlog.
-            let records_ms = self.writing_records_ms.filter(|_| self.backlog_room() == 0).map_or(0, |at| now_ms - at);
-            let loading_ms = self.loading_ms.map_or(0, |at| now_ms - at);
+            let records_ms = if self.backlog_room() == 0 { self.record_writer.latency_ms(now_ms) } else { 0 };
+            let loading_ms = self.apply_queue.latency_ms(now_ms);
             let latency_ms = self.writes.latency_ms(now_ms).max(records_ms).max(loading_ms);
             self.disks.measured(latency_ms, tick_ms, election_ms);
             // Without writes, a slow sync would remain the latest.

@@ -66,7 +66,7 @@ impl Node {
         let (state, log) = snapshot.commit().map_err(fatal)?;
         self.replace_state(state, (metadata.index, log), effects)?;
         // The snapshot covers any entries that waited for their records.
-        (self.committed, self.committed_bytes) = Default::default();
+        self.apply_queue.clear();
         Ok(())
     }
 

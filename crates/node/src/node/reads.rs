@@ -25,7 +25,9 @@ impl Node {
     pub(super) fn check_freshness(&mut self, has_applied: bool, effects: &mut Effects) {
         if self.leads() {
             // A leader without a quorum steps down by itself.
-            if self.group.committed_in_term() && (has_applied || self.committed.is_empty()) && !self.health.is_fenced()
+            if self.group.committed_in_term()
+                && (has_applied || self.apply_queue.is_empty())
+                && !self.health.is_fenced()
             {
                 self.confirmations.confirm(self.now_ms);
             }
@@ -47,7 +49,7 @@ impl Node {
         let leads = self.leads();
         let mut ready = self.reads.ready(self.state.applied_index());
         // While an entry waits for the disk, a renewal depends on it only if its lease is granted or revoked there.
-        if self.loading_ms.is_some() && self.reads.waits_for_apply() {
+        if self.apply_queue.is_loading() && self.reads.waits_for_apply() {
             let revoked = LazyCell::new(|| revoked_by(self.group.requests_after(self.state.applied_index())));
             ready
                 .extend(self.reads.take_renewals(|id| self.state.leases().get(id).is_some() && !revoked.contains(&id)));

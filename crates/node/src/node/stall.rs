@@ -36,7 +36,7 @@ impl Node {
         if self.group.is_alone() {
             return;
         }
-        let mut indexes = self.committed.iter().map(|entry| entry.index);
+        let mut indexes = self.apply_queue.entries().map(|entry| entry.index);
         let first = indexes.next().unwrap_or_default();
         let last = indexes.next_back().unwrap_or(first);
         self.as_leader.busy_members.expect_apply(first, for_ms, self.now_ms);
