@@ -87,22 +87,22 @@ async fn calls(client: impl Caller, put: bool) -> Result<(f64, f64)> {
     Ok((used.as_secs_f64() * 1e6 / count, count / took.as_secs_f64()))
 }
 
-/// Resident memory of this process, in megabytes.
-fn resident_mb() -> Result<f64> {
+/// Anonymous resident memory of this process, in megabytes.
+fn anonymous_mb() -> Result<f64> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let kb = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
-    Ok(kb.ok_or("no VmRSS")?.trim().parse::<f64>()? / 1000.0)
+    let kb = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.trim().strip_suffix(" kB"));
+    Ok(kb.ok_or("no RssAnon")?.trim().parse::<f64>()? / 1000.0)
 }
 
 async fn watches(endpoint: &str) -> Result<f64> {
     let client = cetera_etcd::Client::new(endpoint)?;
     client.get("warm").await?;
-    let before = resident_mb()?;
+    let before = anonymous_mb()?;
     let mut held = Vec::with_capacity(WATCHES);
     for i in 0..WATCHES {
         held.push(client.watch(format!("watched/{i}")).await?);
     }
-    Ok(resident_mb()? - before)
+    Ok(anonymous_mb()? - before)
 }
 
 async fn leases(endpoint: &str) -> Result<f64> {

@@ -71,8 +71,6 @@ fn run(node: &NodeHandle, budget: &Budget) {
     let limit = budget.limit().unwrap_or(usize::MAX);
     let mut warning = Warning::default();
     let (mut bytes, mut steady_samples) = (0, 0);
-    // Only the program sets `PURGE`. A member that is embedded in another one leaves its host's code alone.
-    let mut has_startup_code = PURGE.get().is_some();
     while !node.has_ended() {
         // The allocator purges only while it is in use, so an idle member would keep its peak size.
         if let Some(purge) = PURGE.get() {
@@ -82,9 +80,6 @@ fn run(node: &NodeHandle, budget: &Budget) {
         steady_samples = if bytes.abs_diff(before) < STEADY_BYTES { steady_samples + 1 } else { 0 };
         if steady_samples == STEADY_SAMPLES {
             heap::settled();
-            if std::mem::take(&mut has_startup_code) {
-                pages::release_startup_code();
-            }
         }
         budget.measured(bytes);
         if warning.is_due(budget.is_full(), Instant::now()) {
