@@ -136,6 +136,7 @@ pub struct Config {
     pub raft_write_timeout: Duration,
     pub pre_vote: bool,
     pub stalled_leader_steps_down: bool,
+    /// `--stay-awake`, which has no effect.
     pub stay_awake: bool,
     pub strict_reconfig_check: bool,
     pub max_learners: usize,

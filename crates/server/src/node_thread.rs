@@ -12,7 +12,6 @@
 //! Heartbeats, renewals and reads continue while the disk hangs. [`cetera_node::shell`] lists the few steps that wait
 //! for it.
 
-mod awake;
 mod handle;
 mod keepalive;
 mod log;
@@ -36,7 +35,6 @@ use cetera_storage::vfs::Vfs;
 use cetera_storage::vfs::background::{Activity, DISK};
 use cetera_storage::wal::{PrepareJob, Wal};
 
-use self::awake::Awake;
 pub use self::handle::{MailBox, NodeHandle};
 use self::log::Log;
 use self::process::Process;
@@ -116,6 +114,7 @@ pub struct NodeShell {
     pub peers: PeersHandle,
     /// False with `--unsafe-no-fsync`.
     pub sync: bool,
+    /// Ignored.
     pub stay_awake: bool,
     /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create files.
     pub reserve_bytes: u64,
@@ -143,7 +142,7 @@ pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeT
     };
     let options = Options { tick: Duration::from_millis(shell.tick_ms), reserve_bytes: shell.reserve_bytes };
     let stepper = Stepper::new(node, options, process.now());
-    match threads.start(stepper, process, (job_queue, read_queue), (shell.vfs, shell.checkpoints), shell.stay_awake) {
+    match threads.start(stepper, process, (job_queue, read_queue), (shell.vfs, shell.checkpoints)) {
         Ok(()) => Ok((handle, threads)),
         Err(error) => {
             threads.join_helpers();
@@ -159,7 +158,6 @@ impl NodeThreads {
         process: Process,
         (jobs, reads): (mpsc::Receiver<ShellJob>, mpsc::Receiver<Job>),
         files: (Arc<dyn Vfs>, PathBuf),
-        stay_awake: bool,
     ) -> std::io::Result<()> {
         let (vfs, checkpoints) = files.clone();
         let (handle, log) = (self.handle.clone(), Arc::clone(&self.log));
@@ -172,7 +170,7 @@ impl NodeThreads {
             }
         })?;
         let (handle, log) = (self.handle.clone(), Arc::clone(&self.log));
-        self.spawn_helper("cetera-log", move || log.run(Awake::new(stay_awake), &handle))?;
+        self.spawn_helper("cetera-log", move || log.run(&handle))?;
         let handle = self.handle.clone();
         self.node =
             Some(thread::Builder::new().name("cetera-node".into()).spawn(move || handle.run(stepper, process))?);

@@ -73,8 +73,6 @@ fn config(flags: &[OsString], directory: &Path) -> Result<Config, String> {
         data_dir: directory.to_owned(),
         // The cluster has no other members.
         listen_peer: Vec::new(),
-        // Do not spin: other tests need the CPU.
-        stay_awake: false,
         // The memory of this process mostly belongs to the tests, so only an explicit limit applies.
         memory_limit: match config.memory_limit {
             MemoryLimit::Auto => MemoryLimit::Off,

@@ -15,9 +15,7 @@ fn a_new_member_has_no_worker_threads_or_huge_pages() {
     let workers = || {
         let threads = fs::read_dir(format!("{process}/task")).expect("the member runs");
         let names = threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("comm")).ok());
-        names
-            .filter(|name| ["answers", "hashes", "logins", "awake"].iter().any(|it| name.contains(it)))
-            .collect::<String>()
+        names.filter(|name| ["answers", "hashes", "logins"].iter().any(|it| name.contains(it))).collect::<String>()
     };
     assert_eq!(workers(), "");
     for _ in 0..2 {

@@ -380,7 +380,7 @@ pub const SECTIONS: &[Section] = &[
                 "-1",
                 "The --max-learners of a migration under version 0.1.0. Set it only if startup asks for it.",
             ),
-            flag("stay-awake", Bool, "true", "Keep a CPU awake during sequential writes to cut latency."),
+            unused("stay-awake", Bool, "true", "Has no effect. Accepted for compatibility with earlier releases."),
         ],
     },
     Section {

@@ -17,7 +17,6 @@ use cetera_node::shell::{DISK_FULL_RETRY, LogSpace, LogWriter, put_back, write_b
 use cetera_storage::vfs::background::DISK;
 use cetera_storage::wal::{Prepared, Wal};
 
-use super::awake::Awake;
 use super::{NodeHandle, ShellJob, lock};
 use crate::heap::{TRIM_INTERVAL, trim_thread};
 use crate::metrics::METRICS;
@@ -31,7 +30,7 @@ pub(super) struct Log {
     /// Held during writes and fsyncs.
     writer: Mutex<LogWriter>,
     pub(super) space: LogSpace,
-    /// Whether the cluster has one member. Its writes wake too few threads to gain from [`Awake`].
+    /// Whether the cluster has one member. Only then does this thread call [`NodeHandle::set_log_busy`].
     pub(super) is_alone: AtomicBool,
     /// Whether a [`ShellJob::FindSpace`] is queued.
     seeks_space: AtomicBool,
@@ -144,7 +143,7 @@ impl Log {
     }
 
     /// Writes the queue until the log ends, and passes each result to the node.
-    pub(super) fn run(&self, mut awake: Awake, node: &NodeHandle) {
+    pub(super) fn run(&self, node: &NodeHandle) {
         let (mut full, mut is_busy, mut written_at) = (false, false, Instant::now());
         loop {
             if is_busy && lock(&self.queue).is_empty() {
@@ -171,11 +170,8 @@ impl Log {
             let mut writer = lock(&self.writer);
             let mut writes = self.take_queue(written_at, woken_at);
             let bytes: u64 = writes.iter().map(write_bytes).sum();
-            let entries = writes.iter().map(|write| write.batch.entries.len()).sum();
-            awake.write_begins(if is_alone { usize::MAX } else { entries });
             let event = self.write(&mut writer, &mut writes);
             written_at = Instant::now();
-            awake.write_ends();
             let left: u64 = writes.iter().map(write_bytes).sum();
             self.space.done(bytes - left);
             METRICS.wal_written(bytes - left);

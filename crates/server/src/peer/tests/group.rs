@@ -146,7 +146,7 @@ impl Group {
             tick_ms,
             peers: peers.clone(),
             sync: true,
-            stay_awake: true,
+            stay_awake: false,
             reserve_bytes: 0,
             response_threads: 1,
             logins: Default::default(),
