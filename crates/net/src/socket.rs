@@ -130,6 +130,24 @@ pub enum Either<A, B> {
 }
 
 impl Socket {
+    /// Connects to the Unix socket that `url` names, or else to the first of `addresses` that accepts. Each address
+    /// gets an equal share of `timeout`.
+    pub async fn connect(url: &Url, addresses: &[SocketAddr], timeout: Duration) -> io::Result<Socket> {
+        if url.is_unix() {
+            return UnixStream::connect(&url.host).await.map(Either::Right);
+        }
+        let share = timeout / addresses.len().max(1) as u32;
+        let mut last = io::ErrorKind::NotFound.into();
+        for address in addresses {
+            match tokio::time::timeout(share, TcpStream::connect(address)).await {
+                Ok(Ok(stream)) => return Ok(Either::Left(stream)),
+                Ok(Err(error)) => last = error,
+                Err(_) => last = io::ErrorKind::TimedOut.into(),
+            }
+        }
+        Err(last)
+    }
+
     /// Detaches the connection from its runtime.
     pub fn into_loose(self) -> io::Result<Loose> {
         Ok(match self {

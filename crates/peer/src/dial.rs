@@ -3,11 +3,11 @@
 //! Invariant: members of different histories never vote for, replicate to or repair each other. Older releases do not
 //! check this, so the dialer checks for them.
 
-use std::fmt::Write as _;
-use std::io;
+use std::io::{self, Cursor};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cetera_config::{Url, VERSION};
 use cetera_interop::rafthttp::{Caller, Connection, RequestError};
 use cetera_log as log;
@@ -15,7 +15,9 @@ use cetera_net::socket::{Either, Stream};
 use cetera_net::timeout::within;
 use cetera_node::history::History;
 use cetera_tls::Tls;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use http::header::{CONNECTION, HOST, UPGRADE};
+use http::request::{Builder, Request};
+use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream, Join, WriteHalf};
 
 use super::kind::Kind;
 use super::stream::{connect, look_up};
@@ -31,10 +33,13 @@ pub(super) const HISTORY_HEADER: &str = cetera_interop::rafthttp::CETERA_HEADER;
 /// The oldest supported peer version (etcd's `MinClusterVersion`).
 pub(super) const MIN_CLUSTER_VERSION: &str = "3.0.0";
 const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
-const ANSWER_BYTES_MAX: usize = 16 << 10;
+/// The longest reason for a rejection that is kept. Members send a few words.
+const REASON_BYTES_MAX: usize = 16 << 10;
 
 /// An upgraded connection or a tunnel.
-pub(super) type Channel = Either<Stream, DuplexStream>;
+pub(super) type Channel = Either<Stream, Either<DuplexStream, Replaying>>;
+/// An upgraded connection that first returns the bytes that arrived with the response. Members never send any.
+type Replaying = Join<Box<dyn AsyncRead + Send + Unpin>, WriteHalf<Stream>>;
 
 /// The parameters of a dial and its upgrade request.
 #[derive(Clone)]
@@ -132,14 +137,16 @@ pub(super) async fn in_time(
 ) -> Result<Channel, DialError> {
     let addresses = look_up(url).await?;
     let late = |_| DialError::Failed(io::ErrorKind::TimedOut.into());
-    if let Some(stream) = within(hello.dial_timeout, upgrade(url, &addresses, hello, history)).await.map_err(late)?? {
-        return Ok(Either::Left(stream));
+    if let Some(channel) =
+        within(hello.dial_timeout, upgrade(url, &addresses, hello, history)).await.map_err(late)??
+    {
+        return Ok(channel);
     }
     let opening = async {
         let (id, outbound) = tunnels.expect(hello.to);
         let inbound = request_body(url, &addresses, hello, history, (OPEN_HEADER, id)).await?;
         let outbound = outbound.await.map_err(io::Error::other)?;
-        Ok(Either::Right(tunnel::join(inbound, outbound, hello.read_timeout)))
+        Ok(Either::Right(Either::Left(tunnel::join(inbound, outbound, hello.read_timeout))))
     };
     within(hello.dial_timeout, opening).await.map_err(late)?
 }
@@ -175,27 +182,36 @@ async fn upgrade(
     addresses: &[SocketAddr],
     hello: &Hello,
     history: History,
-) -> Result<Option<Stream>, DialError> {
+) -> Result<Option<Channel>, DialError> {
     let Hello { tls, dial_timeout, write_timeout, .. } = hello;
-    let mut stream = connect(url, addresses, tls.as_ref(), *dial_timeout, *write_timeout).await?;
-    stream.write_all(introduction(url, hello, history).as_bytes()).await?;
-    stream.flush().await?;
-    let (head, body) = answer(&mut stream).await?;
-    let cluster_id = header(&head, "x-etcd-cluster-id").and_then(|id| u64::from_str_radix(id, 16).ok());
+    let stream = connect(url, addresses, tls.as_ref(), *dial_timeout, *write_timeout).await?;
+    let mut connection = cetera_net::http::Connection::new(stream).await?;
+    let response = connection.send(introduction(url, hello, history), Bytes::new()).await?;
+    let cluster_id = response.header("x-etcd-cluster-id").and_then(|id| u64::from_str_radix(id, 16).ok());
     if let Some(other) = cluster_id.filter(|id| *id != hello.cluster_id) {
         return Err(DialError::OtherCluster(other));
     }
-    let named = header(&head, HISTORY_HEADER).and_then(History::parse);
-    match status(&head) {
+    let named = response.header(HISTORY_HEADER).and_then(History::parse);
+    match response.status {
         // An older release does not check the history of the messages that it receives.
-        Some(101) if named.is_none() && history.conflict_with(History::LEGACY).is_some() => Err(DialError::Foreign),
-        Some(101) if body.is_empty() => Ok(Some(stream)),
-        Some(426) => Ok(None),
+        101 if named.is_none() && history.conflict_with(History::LEGACY).is_some() => Err(DialError::Foreign),
+        101 => Ok(Some(match connection.into_upgraded().await {
+            (stream, early) if early.is_empty() => Either::Left(stream),
+            (stream, early) => Either::Right(Either::Right(replaying(stream, early))),
+        })),
+        426 => Ok(None),
         // The response is a proxy's own, and does not say that the peer is down.
-        Some(400 | 403 | 405 | 500 | 501) if cluster_id.is_none() => Ok(None),
-        Some(code) => Err(rejection(code, cluster_id.is_some(), named, history, &body)),
-        None => Err(DialError::Failed(io::Error::new(io::ErrorKind::InvalidData, "malformed HTTP response"))),
+        400 | 403 | 405 | 500 | 501 if cluster_id.is_none() => Ok(None),
+        code => {
+            let reason = reason(hello, async || connection.read().await);
+            Err(rejection(code, cluster_id.is_some(), named, history, reason).await)
+        }
     }
+}
+
+fn replaying(stream: Stream, early: Bytes) -> Replaying {
+    let (reader, writer) = tokio::io::split(stream);
+    tokio::io::join(Box::new(Cursor::new(early).chain(reader)), writer)
 }
 
 /// Requests one direction of a tunnel. `tunnel` is the header that names it, and its ID.
@@ -214,12 +230,18 @@ async fn request_body(
     if head.status == 200 && named.is_some() {
         return Ok(Inbound { inlet, _connection: connection });
     }
-    let body = inlet.read().await?.unwrap_or_default();
-    Err(rejection(head.status.as_u16(), head.headers.contains_key("x-etcd-cluster-id"), named, history, &body))
+    let reason = reason(hello, async || inlet.read().await);
+    Err(rejection(head.status.as_u16(), head.headers.contains_key("x-etcd-cluster-id"), named, history, reason).await)
 }
 
 /// Interprets a response that grants no connection. `named` is the history in it, and `history` is this member's.
-fn rejection(code: u16, names_cluster: bool, named: Option<History>, history: History, body: &[u8]) -> DialError {
+async fn rejection(
+    code: u16,
+    names_cluster: bool,
+    named: Option<History>,
+    history: History,
+    reason: impl Future<Output = String>,
+) -> DialError {
     let theirs = named.unwrap_or(History::LEGACY);
     match code {
         410 if history.accepts_removal_by(theirs) => {
@@ -228,49 +250,40 @@ fn rejection(code: u16, names_cluster: bool, named: Option<History>, history: Hi
         409 | 410 => DialError::Foreign,
         // Every release of Cetera names its cluster in every response.
         404 if !names_cluster => DialError::NotCetera,
-        _ => DialError::Rejected(code, String::from_utf8_lossy(body).lines().next().unwrap_or("").to_owned()),
+        _ => DialError::Rejected(code, reason.await),
     }
 }
 
-fn introduction(url: &Url, hello: &Hello, history: History) -> String {
-    let mut text = format!("GET {PATH} HTTP/1.1\r\nHost: {}\r\n", url.authority());
-    let _ = write!(
-        text,
-        "Connection: Upgrade\r\nUpgrade: {PROTOCOL}\r\n{KIND_HEADER}: {}\r\nX-Server-From: {:x}\r\n\
-         X-Server-Version: {VERSION}\r\nX-Min-Cluster-Version: {MIN_CLUSTER_VERSION}\r\nX-Etcd-Cluster-ID: {:x}\r\n\
-         X-Raft-To: {:x}\r\nX-PeerURLs: {}\r\n{HISTORY_HEADER}: {history}\r\n\r\n",
-        hello.kind.name(),
-        hello.from,
-        hello.cluster_id,
-        hello.to,
-        hello.peer_urls,
-    );
-    text
+/// Returns the first line of the response body that `read` yields. If the body fails or stalls, returns what arrived,
+/// so that the status is still reported within the dial timeout.
+async fn reason(hello: &Hello, mut read: impl AsyncFnMut() -> io::Result<Option<Bytes>>) -> String {
+    let mut body = Vec::new();
+    let reading = async {
+        while let Ok(Some(bytes)) = read().await {
+            body.extend_from_slice(&bytes[..bytes.len().min(REASON_BYTES_MAX - body.len())]);
+            if body.len() == REASON_BYTES_MAX || bytes.contains(&b'\n') {
+                break;
+            }
+        }
+    };
+    let _ = within(hello.dial_timeout / 2, reading).await;
+    String::from_utf8_lossy(&body).lines().next().unwrap_or_default().to_owned()
 }
 
-/// Returns the response head and any body bytes that arrived with it.
-async fn answer(stream: &mut Stream) -> io::Result<(Vec<u8>, Vec<u8>)> {
-    let mut read = Vec::new();
-    loop {
-        if let Some(end) = read.windows(4).position(|window| window == b"\r\n\r\n") {
-            let body = read.split_off(end + 4);
-            return Ok((read, body));
-        }
-        if read.len() >= ANSWER_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "response headers are too long"));
-        }
-        if stream.take((ANSWER_BYTES_MAX - read.len()) as u64).read_buf(&mut read).await? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-    }
+fn introduction(url: &Url, hello: &Hello, history: History) -> Builder {
+    Request::get(PATH)
+        .header(HOST, url.authority())
+        .header(CONNECTION, "Upgrade")
+        .header(UPGRADE, PROTOCOL)
+        .header(KIND_HEADER, hello.kind.name())
+        .header("x-server-from", format!("{:x}", hello.from))
+        .header("x-server-version", VERSION)
+        .header("x-min-cluster-version", MIN_CLUSTER_VERSION)
+        .header("x-etcd-cluster-id", format!("{:x}", hello.cluster_id))
+        .header("x-raft-to", format!("{:x}", hello.to))
+        .header("x-peerurls", &hello.peer_urls)
+        .header(HISTORY_HEADER, history.to_string())
 }
 
-fn header<'a>(head: &'a [u8], name: &str) -> Option<&'a str> {
-    let mut headers = std::str::from_utf8(head).ok()?.lines().filter_map(|line| line.split_once(':'));
-    headers.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
-}
-
-fn status(head: &[u8]) -> Option<u16> {
-    let line = std::str::from_utf8(head.split(|byte| *byte == b'\r').next()?).ok()?;
-    line.strip_prefix("HTTP/1.")?.split(' ').nth(1)?.parse().ok()
-}
+#[cfg(test)]
+mod tests;

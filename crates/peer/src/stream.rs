@@ -8,7 +8,6 @@ use std::time::Duration;
 use cetera_config::Url;
 use cetera_net::socket::{Either, Socket, Stream, in_order};
 use cetera_tls::Tls;
-use tokio::net::{TcpStream, UnixStream};
 
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -22,15 +21,12 @@ pub(super) async fn connect(
     timeout: Duration,
     write_timeout: Duration,
 ) -> io::Result<Stream> {
-    let socket: Socket = if url.is_unix() {
-        Either::Right(UnixStream::connect(&url.host).await?)
-    } else {
-        let stream = reach(addresses, timeout).await?;
+    let socket = Socket::connect(url, addresses, timeout).await?;
+    if let Either::Left(stream) = &socket {
         stream.set_nodelay(true)?;
         #[cfg(target_os = "linux")]
-        rustix::net::sockopt::set_tcp_user_timeout(&stream, write_timeout.as_millis().try_into().unwrap_or(u32::MAX))?;
-        Either::Left(stream)
-    };
+        rustix::net::sockopt::set_tcp_user_timeout(stream, write_timeout.as_millis().try_into().unwrap_or(u32::MAX))?;
+    }
     if !url.is_secure() {
         return Ok(Either::Left(socket));
     }
@@ -54,17 +50,4 @@ pub(super) async fn look_up(url: &Url) -> io::Result<Vec<SocketAddr>> {
     }
     let found = tokio::net::lookup_host((url.host.as_str(), url.port));
     Ok(in_order(tokio::time::timeout(LOOK_UP_TIMEOUT, found).await??))
-}
-
-async fn reach(addresses: &[SocketAddr], timeout: Duration) -> io::Result<TcpStream> {
-    let share = timeout / addresses.len().max(1) as u32;
-    let mut last = io::ErrorKind::NotFound.into();
-    for address in addresses {
-        match tokio::time::timeout(share, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => last = error,
-            Err(_) => last = io::ErrorKind::TimedOut.into(),
-        }
-    }
-    Err(last)
 }
