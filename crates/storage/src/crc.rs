@@ -3,7 +3,8 @@
 //! Revision log records are a few hundred bytes long and are verified on every read. At that size, the latency of a
 //! single dependency chain of `crc32` instructions dominates the cost. Medium-sized inputs therefore run as three
 //! parallel chains, which two carry-less multiplications combine. Other inputs go to the `crc32c` crate, which uses the
-//! same technique for long data.
+//! same technique for long data. The `crc-fast` crate is no substitute: on a Xeon without VPCLMULQDQ, it takes two to
+//! three times as long for 300 bytes to 2 KiB.
 
 /// Returns the CRC-32C of `data`.
 #[inline]
