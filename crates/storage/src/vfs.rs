@@ -162,8 +162,11 @@ pub trait File: Send + Sync {
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Preallocates the file so that writes below `len` need no new space. The added bytes read as zeros.
     fn allocate(&self, len: u64) -> io::Result<()>;
-    /// Passes the bytes `[offset, offset + len)` to `f`, without copying if possible. Fails with `UnexpectedEof` if the
-    /// range extends past the end of the file.
+    /// Passes the bytes `[offset, offset + len)` to `f`, without a system call if possible. Fails with `UnexpectedEof`
+    /// if the range extends past the end of the file.
+    ///
+    /// The bytes do not change during the call. Those that the disk cannot read may appear as zeros, so `f` must verify
+    /// a checksum, even if an earlier view of the same range was intact.
     fn view(&self, offset: u64, len: usize, f: &mut dyn FnMut(&[u8])) -> io::Result<()> {
         let mut bytes = vec![0; len];
         // Copies the bytes instead of holding a lock, because `f` may access the file.

@@ -26,10 +26,10 @@ pub(super) struct LaterRecord {
 impl LaterRecord {
     pub(super) fn read<R>(&self, source: &Source, mut take: impl FnMut(Record<'_>) -> R) -> Result<R, String> {
         let Self { revision, tombstone, segment, payload: (offset, len) } = *self;
-        let (segment, mut taken) = (&source.segments[segment], None);
-        let mut view = |payload: &[u8]| taken = Some(take(Record { revision, tombstone, payload }));
-        segment.file.view(offset, len, &mut view).map_err(|error| failed(&segment.path, &error))?;
-        Ok(taken.expect("a successful view calls its function"))
+        let (segment, mut payload) = (&source.segments[segment], vec![0; len]);
+        // The checksum is not verified again, and a view would return zeros if the page has become unreadable.
+        segment.file.read_exact(&mut payload, offset).map_err(|error| failed(&segment.path, &error))?;
+        Ok(take(Record { revision, tombstone, payload: &payload }))
     }
 
     /// Returns whether `next` was appended directly after this record, so that no record between them can be lost.

@@ -43,8 +43,7 @@ impl LogReader {
         self.table.is_cached(location)
     }
 
-    /// Verifies the record at `location` and passes it to `f`. On a real disk, the payload borrows directly from the
-    /// page cache.
+    /// Verifies the record at `location` and passes it to `f`.
     #[inline]
     pub fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError> {
         match self.table.get(location.segment) {

@@ -38,8 +38,10 @@ pub struct SegmentInfo {
 pub(crate) const SEGMENT_HEADER: u64 = 32;
 /// Spacing of the sparse index entries, in bytes. A scan starts at most about this far before its first record.
 pub(crate) const SPARSE_INTERVAL: u64 = 16 << 10;
-/// Number of bytes that a walk processes per view of the file.
+/// Maximum number of bytes that a walk processes per view of the file, unless one record is larger.
 const WALK_WINDOW: u64 = 256 << 10;
+/// Size of a walk's first view, which doubles up to [`WALK_WINDOW`]. A view is a copy, and many walks stop early.
+const FIRST_WINDOW: u64 = 2 * SPARSE_INTERVAL;
 /// Read-ahead distance of a walk, in bytes.
 const READ_AHEAD: u64 = 4 * WALK_WINDOW;
 
@@ -317,10 +319,10 @@ impl Segment {
         mut f: impl FnMut(Location, Record<'_>) -> ControlFlow<()>,
     ) -> Result<u64, LogError> {
         let mut at = from;
-        let mut window = WALK_WINDOW;
+        let mut window = FIRST_WINDOW;
         let mut previous = None;
         while at < to {
-            self.prepare(at, window, to, may_block)?;
+            self.prepare(at, WALK_WINDOW.max(window), to, may_block)?;
             let remaining = to - at;
             let mut pos = 0;
             let mut stopped = false;
@@ -358,7 +360,7 @@ impl Segment {
             if stopped {
                 break;
             }
-            window = WALK_WINDOW.max(needed.unwrap_or(0));
+            window = WALK_WINDOW.min(2 * window).max(needed.unwrap_or(0));
         }
         Ok(at)
     }
@@ -421,7 +423,7 @@ impl Segment {
         while at < to && at < start + READ_AHEAD {
             let begin = at;
             let mut bad = false;
-            let window = WALK_WINDOW.min(to - begin) as usize;
+            let window = FIRST_WINDOW.min(to - begin) as usize;
             self.file
                 .view(begin, window, &mut |bytes| {
                     while at < to {

@@ -7,17 +7,18 @@ use std::sync::{OnceLock, mpsc};
 use std::thread;
 use std::time::Instant;
 
+use memmap2::MmapRaw;
+
 use super::background::{Activity, DISK};
-use super::unreadable::GuardedMap;
 
 /// Maximum number of files that wait to be closed.
 const FILES_MAX: usize = 1_024;
 /// With less free space than this, files are closed without pauses.
 const AMPLE_BYTES: u64 = 4 << 30;
 
-type Closing = (File, Vec<GuardedMap>);
+type Closing = (File, Vec<MmapRaw>);
 
-pub(super) fn close_later(file: File, maps: Vec<GuardedMap>) {
+pub(super) fn close_later(file: File, maps: Vec<MmapRaw>) {
     static CLOSER: OnceLock<mpsc::SyncSender<Closing>> = OnceLock::new();
     let closer = CLOSER.get_or_init(|| {
         let (closer, files) = mpsc::sync_channel(FILES_MAX);

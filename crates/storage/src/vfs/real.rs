@@ -4,9 +4,8 @@
 //! a growing file is mapped only a few times, and finding the map takes two atomic loads. Old maps stay until the file
 //! is closed; they cost address space but no memory.
 //!
-//! Maps have two hazards. First, truncating a file ([`File::set_len`]) zeroes the removed bytes under any active view,
-//! so owners truncate a file only while opening it, before they share it. Second, a page that the disk cannot read also
-//! appears as zeros (see [`super::unreadable`]), so readers must be able to detect that.
+//! The contents of a map can change at any time, so a view is a copy. A page that the disk cannot read appears in it as
+//! zeros (see [`super::unreadable`]), so readers must be able to detect that.
 
 use std::{
     fs::{self, DirBuilder, OpenOptions},
@@ -20,11 +19,11 @@ use std::{
     },
 };
 
-use memmap2::{Advice, Mmap, MmapOptions, UncheckedAdvice};
+use memmap2::{Advice, MmapOptions, MmapRaw, UncheckedAdvice};
 use rustix::io::Errno;
 
 use super::background::DISK;
-use super::{File, Lock, Vfs, closer::close_later, direct::Direct, unreadable::GuardedMap};
+use super::{File, Lock, Vfs, closer::close_later, direct::Direct, unreadable};
 
 /// Maximum number of slices per `pwritev` call, which is the kernel's limit.
 const MAX_IO_SLICES: usize = 1024;
@@ -146,7 +145,7 @@ struct RealFile {
     /// The cached length. Another handle may have extended the file, so a view beyond this length refreshes it.
     len: AtomicU64,
     /// `maps[c]` covers the first `2^(c + SMALLEST_MAP_LOG2)` bytes, whether or not the file is that long yet.
-    maps: [OnceLock<GuardedMap>; MAP_CLASSES],
+    maps: [OnceLock<MmapRaw>; MAP_CLASSES],
     #[cfg(target_os = "linux")]
     residency: super::residency::Residency,
     direct: Mutex<Direct>,
@@ -178,32 +177,29 @@ impl RealFile {
     }
 
     /// Returns the map and the bytes `[offset, offset + len)` in it, if they are within the cached length.
-    fn mapped(&self, offset: u64, len: u64) -> Option<(&[u8], Range<usize>)> {
+    fn mapped(&self, offset: u64, len: u64) -> Option<(&MmapRaw, Range<usize>)> {
         let file_len = self.len.load(Ordering::Acquire);
         let end = offset.checked_add(len).filter(|end| *end <= file_len)?;
         Some((self.map(file_len).ok()?, offset as usize..end as usize))
     }
 
     #[inline]
-    fn map(&self, file_len: u64) -> io::Result<&Mmap> {
+    fn map(&self, file_len: u64) -> io::Result<&MmapRaw> {
         let log2 = file_len.next_power_of_two().trailing_zeros().max(SMALLEST_MAP_LOG2);
         let class = (log2 - SMALLEST_MAP_LOG2) as usize;
         let slot = self.maps.get(class).ok_or(io::ErrorKind::FileTooLarge)?;
-        slot.get().map_or_else(|| self.create_map(slot, log2), |map| Ok(map))
+        slot.get().map_or_else(|| self.create_map(slot, log2), Ok)
     }
 
     #[cold]
-    fn create_map<'a>(&self, slot: &'a OnceLock<GuardedMap>, log2: u32) -> io::Result<&'a Mmap> {
+    fn create_map<'a>(&self, slot: &'a OnceLock<MmapRaw>, log2: u32) -> io::Result<&'a MmapRaw> {
         let len = usize::try_from(1u64 << log2).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        // SAFETY: the map is read-only and outlives every slice borrowed from it. Bytes past the end of the file are
-        // never accessed, because `view` checks the length first. Owners neither truncate a file nor overwrite bytes
-        // while they are being viewed (see the module documentation).
-        let mapping = unsafe { MmapOptions::new().len(len).map(self.file())? };
+        let mapping = MmapOptions::new().len(len).map_raw_read_only(self.file())?;
         // Records are accessed randomly, so stop the kernel from reading 128 KiB around each one. Sequential readers
         // call `read_ahead`. If the kernel rejects the advice, only performance suffers.
         let _ = mapping.advise(Advice::Random);
         // If two threads race to create the map, the second map is dropped.
-        Ok(slot.get_or_init(|| GuardedMap::new(mapping)))
+        Ok(slot.get_or_init(|| mapping))
     }
 }
 
@@ -342,7 +338,7 @@ impl File for RealFile {
 
     fn release_pages(&self) {
         for map in self.maps.iter().filter_map(OnceLock::get) {
-            // SAFETY: the map is shared and read-only, so the next access reloads the same bytes from the file.
+            // SAFETY: no reference points into the map, and the next access reloads the bytes from the file.
             let _ = unsafe { map.unchecked_advise(UncheckedAdvice::DontNeed) };
         }
     }
@@ -350,9 +346,9 @@ impl File for RealFile {
     fn prefetch(&self, offset: u64, len: usize) {
         let Some((map, range)) = self.mapped(offset, len as u64) else { return };
         #[cfg(target_arch = "x86_64")]
-        for line in map[range].chunks(64) {
+        for line in range.step_by(64).map(|at| map.as_ptr().wrapping_add(at)) {
             // SAFETY: a prefetch affects only the CPU caches, for any address.
-            unsafe { std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(line.as_ptr().cast()) };
+            unsafe { std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(line.cast()) };
         }
         #[cfg(not(target_arch = "x86_64"))]
         let _ = (map, range);
@@ -368,8 +364,7 @@ impl File for RealFile {
             }
             self.len.fetch_max(file_len, Ordering::Release);
         }
-        let map = self.map(file_len)?;
-        f(&map[offset as usize..end as usize]);
+        unreadable::view(self.map(file_len)?, offset as usize..end as usize, f);
         Ok(())
     }
 }
@@ -463,6 +458,24 @@ mod tests {
         let around = view(&*file, (128 << 10) - 1, 100 << 10).unwrap();
         assert_eq!(around[0], 7);
         assert!(around[1..].iter().all(|byte| *byte == 0));
+    }
+
+    /// A reader verifies a checksum first and uses the bytes afterward.
+    #[test]
+    fn a_view_does_not_change_when_its_pages_become_unreadable() {
+        let dir = tempfile::tempdir().unwrap();
+        for len in [100, 100 << 10] {
+            let path = dir.path().join(len.to_string());
+            let (file, data) = (RealVfs.create(&path).unwrap(), vec![7; len]);
+            file.write_at(&[&data], 0).unwrap();
+            let mut read_twice = |bytes: &[u8]| {
+                assert!(bytes == data);
+                OpenOptions::new().write(true).open(&path).unwrap().set_len(0).unwrap();
+                assert!(view(&*file, 0, len).unwrap() == vec![0; len]);
+                assert!(bytes == data, "verified bytes changed");
+            };
+            file.view(0, len, &mut read_twice).unwrap();
+        }
     }
 
     #[test]

@@ -7,6 +7,8 @@ use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use memmap2::MmapRaw;
+
 /// The pages that one system call examines.
 const GROUP_PAGES: usize = 32;
 /// The groups whose answers are remembered. With 4 KiB pages, they cover a segment of the revision log.
@@ -18,8 +20,8 @@ const VALID_MS: u32 = 250;
 pub(super) struct Residency(OnceLock<Box<[AtomicU64]>>);
 
 impl Residency {
-    /// Returns whether the bytes `range` of `map`, which must start at a page boundary, are in memory.
-    pub(super) fn contains(&self, map: &[u8], range: Range<usize>) -> bool {
+    /// Returns whether the bytes `range` of `map` are in memory.
+    pub(super) fn contains(&self, map: &MmapRaw, range: Range<usize>) -> bool {
         let now_ms = now_ms();
         groups(range).all(|(group, wanted)| {
             let known = self.word(group).map_or(0, |word| word.load(Ordering::Relaxed));
@@ -33,7 +35,7 @@ impl Residency {
     }
 
     /// Records that the bytes `range` were just read. This ensures progress even where `mincore` never says so.
-    pub(super) fn loaded(&self, map: &[u8], range: Range<usize>) {
+    pub(super) fn loaded(&self, map: &MmapRaw, range: Range<usize>) {
         let now_ms = now_ms();
         groups(range).for_each(|(group, pages)| self.remember(group, query(map, group) | pages, now_ms));
     }
@@ -61,12 +63,13 @@ fn groups(range: Range<usize>) -> impl Iterator<Item = (usize, u32)> {
 }
 
 /// Returns a bit for each cached page of a group. If the kernel does not answer, all pages count as cached.
-fn query(map: &[u8], group: usize) -> u32 {
+fn query(map: &MmapRaw, group: usize) -> u32 {
     let group_bytes = GROUP_PAGES * rustix::param::page_size();
-    let Some(bytes) = map.chunks(group_bytes).nth(group) else { return u32::MAX };
+    let start = group * group_bytes;
+    let Some(rest @ 1..) = map.len().checked_sub(start) else { return u32::MAX };
     let mut pages = [0u8; GROUP_PAGES];
-    // SAFETY: `bytes` is mapped and spans at most `GROUP_PAGES` pages, and the call writes one byte per page.
-    if unsafe { libc::mincore(bytes.as_ptr().cast_mut().cast(), bytes.len(), pages.as_mut_ptr()) } != 0 {
+    // SAFETY: the range is mapped and spans at most `GROUP_PAGES` pages, and the call writes one byte per page.
+    if unsafe { libc::mincore(map.as_mut_ptr().add(start).cast(), rest.min(group_bytes), pages.as_mut_ptr()) } != 0 {
         return u32::MAX;
     }
     pages.iter().rev().fold(0, |bits, page| bits << 1 | u32::from(page & 1))
