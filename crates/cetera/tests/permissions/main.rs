@@ -134,13 +134,10 @@ impl Stage {
     }
 }
 
-/// J-14.
-#[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
-async fn every_rpc_is_authorized_correctly_for_every_caller() {
-    let mut stage = Stage::set("plain", &[], false).await;
-    let rows = table::rows();
-    for row in &rows {
+/// Sends each row as each of its callers, and compares the responses with etcd's.
+async fn check_matrix(recording: &str, rows: &[Row]) {
+    let mut stage = Stage::set(recording, &[], false).await;
+    for row in rows {
         stage.play(row, row.callers).await;
     }
     for method in METHODS.iter().filter(|method| !table::OURS.contains(&method.service_id)) {
@@ -149,6 +146,19 @@ async fn every_rpc_is_authorized_correctly_for_every_caller() {
         assert!(is_done, "{method} was done for nobody, so that its cells show little");
     }
     stage.end();
+}
+
+/// J-14.
+#[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
+async fn every_rpc_is_authorized_correctly_for_every_caller() {
+    check_matrix("plain", &table::rows()).await;
+}
+
+/// The small version of the test above, for the default tier.
+#[tokio::test]
+async fn a_sample_of_every_rpc_is_authorized_correctly() {
+    check_matrix("sample", &table::sample()).await;
 }
 
 /// a signed token is valid for one auth revision. Tests start in alphabetical order, so this slow one comes first.

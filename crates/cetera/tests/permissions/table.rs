@@ -7,6 +7,8 @@ mod locks;
 mod logins;
 mod users;
 
+use std::collections::BTreeSet;
+
 use cetera_proto::services::ServiceId;
 use prost::Message;
 
@@ -96,4 +98,32 @@ pub(crate) fn rows() -> Vec<Row> {
         .into_iter()
         .flatten()
         .collect()
+}
+
+/// The rows that [`sample`] adds to the first of each path, by the end of the path and the description. Some also set
+/// up state that later rows need.
+const SAMPLED: [(&str, &str); 11] = [
+    ("kv/range", "more than one's own keys"),
+    ("kv/range", "reads after its role was taken away"),
+    ("kv/put", "a key that may only be read"),
+    ("kv/txn", "if a key of others"),
+    ("kv/txn", "deep inside put a key that may only be read"),
+    ("lease/keepalive", "of others' keys too"),
+    ("election/leader", "among one's own keys"),
+    ("auth/status", "on again"),
+    ("member/list", "as the leader knows them"),
+    ("member/add", "a second learner"),
+    ("member/add", "one without an address"),
+];
+
+/// Returns a subset of [`rows`] that covers every RPC. Only the rows in [`SAMPLED`] keep all of their callers.
+pub(crate) fn sample() -> Vec<Row> {
+    let is_listed = |row: &Row| SAMPLED.iter().any(|(path, what)| row.path.ends_with(path) && row.what == *what);
+    let (mut rows, mut paths) = (rows(), BTreeSet::new());
+    rows.retain(|row| paths.insert(row.path) || is_listed(row));
+    assert_eq!(rows.len(), paths.len() + SAMPLED.len(), "each entry of SAMPLED must add one row");
+    for row in rows.iter_mut().filter(|row| !is_listed(row)) {
+        row.callers = &[Caller::Nobody, Caller::Without, Caller::Root];
+    }
+    rows
 }
