@@ -1,4 +1,4 @@
-//! Discovers the members of a cluster through DNS SRV records.
+//! Discovers the members of a cluster through DNS SRV records or a registry in another cluster.
 //!
 //! This crate does not log; the caller decides what to report.
 
@@ -7,3 +7,5 @@
 #[cfg(any(test, feature = "fault-hooks"))]
 pub mod name_server;
 pub mod srv;
+#[cfg(feature = "token")]
+pub mod token;

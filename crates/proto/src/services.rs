@@ -77,7 +77,8 @@ macro_rules! methods {
         #[allow(missing_docs)]
         pub enum ServiceId { $($service_id,)* }
 
-        /// Identifies a method. The variants are in the order of [`METHODS`].
+        /// Identifies a method. The variants are in the order of [`METHODS`]. Their numbers are released, so a new
+        /// method must come last.
         #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         #[repr(u8)]
         #[allow(missing_docs)]

@@ -9,7 +9,6 @@ mod fast_forward;
 mod join;
 mod layout;
 mod publish;
-mod registry;
 mod root_password;
 
 use std::fs::File;

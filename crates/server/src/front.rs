@@ -49,7 +49,7 @@ use cetera_services::transport::{CallId, CallMetadata, Inbound, Outbound, Servic
 
 use self::call::{Call, Calls, Sent};
 use self::ledger::{Account, AccountCharge, Ledger};
-pub use self::message::Assembler;
+pub use self::message::{Assembler, percent_encode, timeout_ms};
 use self::message::{PREFIX_BYTES, prefix};
 use crate::metrics::FrontendCounters;
 use crate::requests::RequestObserver;

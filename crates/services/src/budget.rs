@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use bytes::Bytes;
-use cetera_formats::Size;
+pub use cetera_formats::Size;
 
 pub(crate) use self::watchers::WatcherState;
 use crate::limits;

@@ -4,11 +4,11 @@ use std::collections::HashMap;
 
 use cetera_config::{Config, Discovery, RegistryOptions, Url};
 use cetera_discovery::srv::{Names, Service, Target};
+use cetera_discovery::token::{self, Notice};
 use cetera_log as log;
 use tokio::runtime::Builder;
 
 use super::found;
-use super::registry::{self, Notice};
 use super::urls::{self, Resolve, UrlsMap};
 
 pub(super) fn warn_if_ignored(config: &Config) {
@@ -80,7 +80,7 @@ pub(super) fn from_registry(config: &Config, options: &RegistryOptions) -> Resul
     let own: UrlsMap = vec![(config.name.clone(), config.advertise_peer.clone())];
     let id = found::members(&own, &options.token)?[0].id;
     log::info!("Bootstrapping cluster using v3 discovery.", "discovery-endpoints" = options.endpoints);
-    let joined = block_on(registry::join(options, id, &urls::show_map(&own), &log_notice));
+    let joined = block_on(token::join(options, id, &urls::show_map(&own), &log_notice));
     let cluster = joined.map_err(|error| format!("failed to join discovery cluster ({error})"))?;
     log::info!("discovery joined cluster successfully", "cluster" = cluster);
     let map = urls::read_map(&cluster).map_err(|_| "discovery: invalid peer URL".to_owned())?;

@@ -11,15 +11,15 @@
 
 use std::time::Duration;
 
-use cetera_config::RegistryOptions;
+pub use cetera_config::RegistryOptions as Options;
 use cetera_etcd::{Client, Error, Event, GetResponse, KeyValue, Tls};
 
 /// The initial retry delay. It doubles up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(16);
 
-fn client(options: &RegistryOptions) -> Result<Client, Error> {
-    let RegistryOptions { identity, authorities, is_plain, skips_verification, .. } = options;
+fn client(options: &Options) -> Result<Client, Error> {
+    let Options { identity, authorities, is_plain, skips_verification, .. } = options;
     let mut builder = Client::builder(&options.endpoints)
         .dial_timeout(options.dial_timeout)
         .keep_alive(options.keepalive.0, options.keepalive.1);
@@ -44,8 +44,9 @@ fn client(options: &RegistryOptions) -> Result<Client, Error> {
     builder.build()
 }
 
+/// Progress that [`join`] reports while it waits.
 #[derive(Debug)]
-pub(super) enum Notice<'a> {
+pub enum Notice<'a> {
     /// A request failed and will be retried.
     Failed { error: &'a str, pause: Duration },
     /// A registry entry is malformed and was ignored.
@@ -67,12 +68,7 @@ pub(super) enum Notice<'a> {
 /// # Errors
 /// Fails if the token has no valid size, the cluster is full, the name is taken, or the options or credentials are
 /// invalid.
-pub(super) async fn join(
-    options: &RegistryOptions,
-    id: u64,
-    urls: &str,
-    say: &dyn Fn(&Notice<'_>),
-) -> Result<String, String> {
+pub async fn join(options: &Options, id: u64, urls: &str, say: &dyn Fn(&Notice<'_>)) -> Result<String, String> {
     let client = client(options).map_err(|error| error.to_string())?;
     let prefix = prefix(&options.token);
     let own = format!("{prefix}/members/{id:x}");
@@ -219,15 +215,15 @@ mod tests {
 
     use super::*;
 
-    fn options(server: &cetera_testing::Server, token: &str) -> RegistryOptions {
-        RegistryOptions {
+    fn options(server: &cetera_testing::Server, token: &str) -> Options {
+        Options {
             endpoints: vec![server.endpoint().to_string()],
             token: token.to_string(),
             dial_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(10),
             keepalive: (Duration::from_secs(10), Duration::from_secs(10)),
             is_plain: true,
-            ..RegistryOptions::default()
+            ..Options::default()
         }
     }
 
@@ -283,7 +279,7 @@ mod tests {
         open.auth().add_user("root", "secret").await.expect("a user");
         open.auth().grant_role("root", "root").await.expect("granted");
         open.auth().enable().await.expect("enabled");
-        let with = |password: &str| RegistryOptions {
+        let with = |password: &str| Options {
             user: Some(("root".to_string(), password.to_string())),
             ..options(&server, "t")
         };
