@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 import unittest
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "packaging/helm/cetera"
+RELEASED = ROOT / "crates/cetera/tests/released/c906508c"
 Object = dict[str, Any]
 
 # Generating the peer certificate is the slowest part of rendering.
@@ -182,6 +184,61 @@ class Chart(unittest.TestCase):
     def test_the_app_version_is_the_servers(self) -> None:
         version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
         self.assertEqual(re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.M), [version])
+
+
+def leaves(values: Object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, Any]]:
+    for key, value in values.items():
+        if value and isinstance(value, dict):
+            yield from leaves(value, (*path, key))
+        else:
+            yield ".".join((*path, key)), value
+
+
+class Released(unittest.TestCase):
+    """Checks that the chart values of the last release keep working."""
+
+    values: Object = yaml.safe_load((RELEASED / "values.yaml").read_text())
+
+    def test_the_released_values_render(self) -> None:
+        self.assertEqual(render(OWN_CERTIFICATE, values=self.values)[0]["metadata"]["namespace"], "ns")
+
+    def test_the_schema_accepts_what_it_did(self) -> None:
+        then, now = (dict(leaves(json.loads((at / "values.schema.json").read_text()))) for at in (RELEASED, CHART))
+        for path, rule in then.items():
+            keyword = path.rpartition(".")[2]
+            with self.subTest(path):
+                if keyword in ("type", "enum", "$ref"):
+                    old, new = (set(it) if isinstance(it, list) else {it} for it in (rule, now.get(path)))
+                    self.assertLessEqual(old, new)
+                elif keyword != "description" and path in now:
+                    self.assertEqual(rule, now[path])
+
+    def test_every_value_has_an_effect(self) -> None:
+        special = {
+            "backup.url": "s3://other",
+            "console": "read-write",
+            "hookTimeout": "9m",
+            "image.pullPolicy": "Never",
+            "imagePullSecrets": [{"name": "other"}],
+            "metrics.serviceMonitor.interval": "9m",
+            "persistence.size": "9Gi",
+            "service.type": "NodePort",
+            "tls.client.certManager.extraDnsNames": ["other"],
+            "tls.client.certManager.issuerRef": {"name": "other"},
+        }
+        by_type = {int: 5, str: "other", dict: {"other": "value"}, list: [{"name": "other"}]}
+        base = EVERYTHING | {"tls": EVERYTHING["tls"] | {"peer": {"existingSecret": "peers"}}}
+        current, unchanged = dict(leaves(self.values)) | dict(leaves(base)), helm("template", "cetera", values=base)
+        for path, default in leaves(self.values):
+            other = not current[path] if isinstance(default, bool) else special.get(path, by_type[type(default)])
+            with self.subTest(path):
+                try:
+                    changed = helm("template", "cetera", f"--set-json={path}={json.dumps(other)}", values=base)
+                except HelmError as error:
+                    # A template that rejects a combination of values has read this one.
+                    self.assertIn("execution error at", str(error))
+                else:
+                    self.assertTrue(changed != unchanged, "the templates ignore this value")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,12 @@
 //! Data directories written by released commits open completely and keep working. `released/make` (7e0cdb9),
 //! `released/make-15e4bcb` and `released/make-227d53df` generated them and recorded the old servers' responses.
+//!
+//! The modules check the rest of what `docs/reference/stability.md` promises.
+
+#[path = "released/interfaces.rs"]
+mod interfaces;
+#[path = "released/programs.rs"]
+mod programs;
 
 use std::fs::File;
 use std::path::Path;

@@ -1,0 +1,163 @@
+//! Checks the commands, flags, routes, metrics and formats of commit c906508c, which `make-c906508c` recorded.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+use cetera_config::flags::Values;
+use cetera_testbed::calls::http_get;
+use cetera_testbed::process::Guarded;
+use cetera_testbed::wait::{TIMEOUT, eventually};
+
+use super::{CETERA, Member, unpack};
+
+fn cetera<'a>(directory: &Path, words: impl IntoIterator<Item = &'a str>) -> Output {
+    Command::new(CETERA).args(words).current_dir(directory).stdin(Stdio::null()).output().expect("the binary runs")
+}
+
+/// Returns the standard output of a command line that must succeed.
+fn printed(directory: &Path, line: &str) -> String {
+    let output = cetera(directory, line.split(' '));
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+/// Groups lines of the form `command: entry` by their command.
+fn by_command(list: &str) -> Vec<(&str, Vec<&str>)> {
+    let lines: Vec<_> = list.lines().map(|line| line.split_once(": ").expect("a command")).collect();
+    lines.chunk_by(|a, b| a.0 == b.0).map(|group| (group[0].0, group.iter().map(|line| line.1).collect())).collect()
+}
+
+#[test]
+fn the_server_accepts_every_flag() {
+    for flag in include_str!("c906508c/flags.txt").lines() {
+        assert_eq!(Values::defaults().parse(&[flag.into()], &mut Vec::new()), Ok(()), "{flag}");
+    }
+}
+
+/// A command's help is generated from the table that its parser uses, except for `dev`.
+#[test]
+fn every_command_has_its_subcommands_and_flags() {
+    let here = Path::new(".");
+    for (command, entries) in by_command(include_str!("c906508c/commands.txt")) {
+        let output = cetera(here, command.split(' ').chain(["--help"]));
+        let mut help = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if command == "ctl options" {
+            help += &printed(here, command);
+        }
+        for entry in entries {
+            let end = if entry.starts_with('-') { "  " } else { " " };
+            let is_listed = help.lines().any(|line| line.trim_start().starts_with(&format!("{entry}{end}")));
+            assert!(is_listed, "`cetera {command}` lacks `{entry}`:\n{help}");
+            if command == "dev" {
+                let error = cetera(here, ["dev"].into_iter().chain(entry.split(' ').next())).stderr;
+                assert!(String::from_utf8_lossy(&error).contains("needs an argument"), "dev {entry}");
+            }
+        }
+    }
+}
+
+#[test]
+fn every_grpc_method_has_its_number_and_kind() {
+    for line in include_str!("c906508c/methods.txt").lines() {
+        let method = line.split(' ').nth(1).and_then(cetera_proto::services::method);
+        let now = method.map(|method| format!("{} {} {:?}", method.id as u8, method.path, method.kind));
+        assert_eq!(now.as_deref(), Some(line));
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_deployment_keeps_its_data_routes_metrics_and_output() {
+    let (_lock, folder) = unpack("c906508c/data");
+    let directory = folder.path();
+    let work = directory.display().to_string();
+    let export = std::fs::read_to_string(directory.join("export.jsonl")).expect("an export");
+    printed(directory, &format!("backup restore file://{work}/archive --key-file=key --output=restored.db"));
+    for snapshot in ["snapshot.db", "restored.db"] {
+        assert_eq!(printed(directory, &format!("ctl export app/ --snapshot {snapshot}")), export);
+    }
+
+    let flags = [
+        &format!("--backup-url=file://{work}/archive")[..],
+        &format!("--backup-key-file={work}/key"),
+        &format!("--audit-log={work}/audit.log"),
+        "--backup-interval=500ms",
+        "--metrics=extensive",
+        "--memory-limit=1GiB",
+    ];
+    let members = [1, 2, 3].map(|n| Member::start_with(directory, &format!("m{n}"), &format!("127.0.77.{n}"), &flags));
+    let migrating = Member::start(directory, "migrating", "127.0.77.4");
+    let mut proxy = Command::new(CETERA);
+    proxy.args(["grpc-proxy", "start", "--endpoints=127.0.77.1:24379", "--listen-addr=127.0.77.5:24379"]);
+    let _proxy = Guarded(proxy.current_dir(directory).stdin(Stdio::null()).spawn().expect("the binary runs"));
+    members[0].assert_says(include_str!("c906508c/answers.txt"));
+    migrating.until(&["get", "during"], "the migration");
+    migrating.until(&["import", &format!("{work}/export.jsonl")], "");
+    assert_eq!(migrating.ctl(&["get", "app/1"]), "app/1\nround 2\n");
+    members[0].until(&["lease", "grant", "60"], "granted");
+    members[0].until(&["put", "app/1", "after the upgrade"], "OK");
+
+    assert_routes();
+    assert_metrics();
+    for (command, fields) in by_command(include_str!("c906508c/fields.txt")) {
+        let command = command.replace("WORK", &work);
+        eventually(&command, || {
+            let text = String::from_utf8_lossy(&cetera(directory, command.split(' ')).stdout).into_owned();
+            fields
+                .iter()
+                .find(|field| !text.contains(**field))
+                .map_or(Ok(()), |field| Err(format!("no {field} in {text}")))
+        });
+    }
+}
+
+fn assert_routes() {
+    let status = |address: &str, path: &str| -> io::Result<String> {
+        let (mut socket, mut line) = (TcpStream::connect(address)?, String::new());
+        socket.set_read_timeout(Some(TIMEOUT))?;
+        socket.write_all(format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n").as_bytes())?;
+        BufReader::new(socket).read_line(&mut line)?;
+        Ok(line)
+    };
+    for line in include_str!("c906508c/routes.txt").lines() {
+        let words: Vec<_> = line.split(' ').collect();
+        eventually(line, || match status(words[0], words[1]) {
+            Ok(now) if now.split(' ').nth(1) == Some(words[2]) => Ok(()),
+            other => Err(other),
+        });
+    }
+}
+
+fn assert_metrics() {
+    let (rare, mut missing): (BTreeSet<_>, BTreeSet<_>) =
+        include_str!("c906508c/metrics.txt").lines().partition(|line| line.ends_with(" rare"));
+    eventually("the released metrics", || {
+        for (n, path) in [(1, "/metrics"), (2, "/metrics"), (3, "/metrics"), (4, "/metrics"), (5, "/proxy/metrics")] {
+            let page = http_get(&format!("127.0.77.{n}:24379"), path).map_err(|error| error.to_string())?;
+            for line in page.lines() {
+                missing.remove(&*shape(line));
+            }
+        }
+        if missing.is_empty() { Ok(()) } else { Err(format!("{missing:?}")) }
+    });
+    // These need a slow disk, an alarm or an etcd member, so only their presence in the source is checked.
+    for name in rare {
+        let mut search = Command::new("grep");
+        search.args(["-rqF", &format!("\"{}\"", name.trim_end_matches(" rare")), "../server/src"]);
+        assert!(search.current_dir(env!("CARGO_MANIFEST_DIR")).status().expect("grep runs").success(), "{name}");
+    }
+}
+
+/// Reduces a line of a metrics page to `name type` or `name{label,label}`.
+fn shape(line: &str) -> String {
+    match line.strip_prefix("# TYPE ") {
+        Some(declaration) => declaration.to_owned(),
+        None => {
+            let series = line.rsplit_once(' ').map_or(line, |(series, _)| series);
+            series.split('"').step_by(2).map(|part| part.trim_end_matches('=')).collect()
+        }
+    }
+}
