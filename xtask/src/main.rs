@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+mod api;
 mod check;
 mod circles;
 mod compat;
@@ -28,6 +29,7 @@ cargo xtask COMMAND
   check                 Run rustfmt, Clippy and the repository checks (contract, links, module cycles, purity)
   test [--all | --nightly | --weekly] [--list | --resume] [STEP | GROUP]...
                         Run a tier of tests; normally called through ./scripts/test
+  api                   Check that the libraries are compatible with the last release
   targets               Type-check the client crates for macOS and Windows, and the server for macOS
   contract              List each row of docs/contract with its tests
   dist                  Build the server with fat LTO and profile-guided optimization, and print its path
@@ -76,6 +78,7 @@ fn main() -> ExitCode {
     };
     let result = match command {
         "check" => check::run(),
+        "api" => api::check(),
         "contract" => contract::command(rest),
         "test" => test::run(rest),
         "step" => test::step(rest),
