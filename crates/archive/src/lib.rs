@@ -1,5 +1,7 @@
 //! Implements the backup archive: base snapshots and the committed log entries that follow them.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! This crate reaches the object store only through [`Store`] and takes the time as an argument, so tests and the
 //! simulator drive the same code as the server. `cetera-backup` provides the real stores and encryption.
 

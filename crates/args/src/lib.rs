@@ -1,4 +1,6 @@
 //! Parses command lines and prints help as Go's Cobra does, with the same messages.
+//!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
 
 #![forbid(unsafe_code)]
 

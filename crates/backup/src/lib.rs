@@ -1,4 +1,6 @@
 //! Stores backups in a directory or in S3, and implements `cetera backup`.
+//!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
 
 #![deny(unsafe_code)]
 

@@ -1,6 +1,8 @@
 //! Reads and writes etcd's database files: `member/snap/db` and the output of `etcdctl snapshot save`. Both use the
 //! format of bbolt, a single-file B+tree.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! - [`file`] handles buckets of arbitrary keys and values. [`file::Writer`] streams a file without seeking and with
 //!   little memory, using the layout from a [`file::Planner`]. [`file::Database`] validates everything that it reads.
 //! - [`schema`] provides types for the contents of etcd's buckets.

@@ -1,5 +1,7 @@
 //! Defines the injected bugs that the simulator must find.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! Each injection site calls [`is_injected`]. Without the `plants` feature, that function is the constant `false` and
 //! the bug is compiled out. With the feature, each thread can enable one bug at a time.
 

@@ -1,5 +1,7 @@
 //! Builds a member's validated, typed configuration from flags, environment variables and the configuration file.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! The server and the offline restore share [`found`] and [`urls`], which interpret `--initial-cluster`, and
 //! [`wal_dir`], which implements `--wal-dir`.
 //!

@@ -1,4 +1,6 @@
 //! Implements `cetera ctl`, with the commands, flags, output and exit codes of `etcdctl` 3.7.
+//!
+//! This crate is internal to Cetera, except for its entry points; see `docs/reference/stability.md`.
 
 #![deny(unsafe_code)]
 

@@ -1,5 +1,7 @@
 //! Looks up SRV and PTR records as Go's resolver does, so that a DNS setup that works for etcd works for Cetera.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! The standard library has no SRV lookups, and the C library returns only one name for an address. Host names are
 //! still resolved by the C library. Nothing is cached, and all lookups require a Tokio runtime.
 

@@ -1,6 +1,8 @@
 //! Parses and formats text: URLs, sizes, and Go's durations, numbers and strings, so that flags, errors and JSON match
 //! etcd's. Also sorts as Go does, and redacts private keys.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! This crate has no dependencies and performs no I/O.
 
 #![forbid(unsafe_code)]

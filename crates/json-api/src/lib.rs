@@ -1,5 +1,7 @@
 //! Implements etcd's JSON gateway without I/O: maps HTTP requests to RPCs, and converts between JSON and protobuf.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! [`route`] finds the RPC, [`Values`] splits the body into JSON values, and [`Call::request`] converts each to a
 //! message. [`Call::response`], [`Call::line`] and [`Status`] encode the result, and a [`Transcoder`] encodes one that
 //! arrives in pieces. [`Metadata`] maps headers, and [`Access`] checks origins and hosts. [`hide_mistyped_fields`]

@@ -1,5 +1,7 @@
 //! Writes the server log in the format of etcd's logger (zap), so that existing log processors keep working.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! Each line goes to each output in a single write. Logging never fails: a line that an output rejects is lost. It
 //! takes a global lock, so keep it off hot paths. The calling thread waits for the outputs, unless the process has
 //! called [`write_in_background`].

@@ -1,4 +1,6 @@
 //! Implements `cetera migrate`, which checks, follows and finalizes a migration from etcd.
+//!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
 
 #![forbid(unsafe_code)]
 

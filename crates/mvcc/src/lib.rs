@@ -1,5 +1,7 @@
 //! Implements the multi-version store: revisions, the key index, range reads, compaction and history for watchers.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! The store keeps every revision of every key since the compaction watermark. Payloads are in a revision log on disk,
 //! and their locations are in an in-memory index. [`Store`] is the single writer, and [`View`] is a snapshot for any
 //! number of readers.

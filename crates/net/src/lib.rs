@@ -1,6 +1,8 @@
 //! Provides the building blocks that the frontend, the peer transport and the proxies share: sockets, TLS loading, gRPC
 //! framing, HTTP/2 settings and header corrections, an HTTP client, timeouts, clocks, signals, service manager
 //! notifications, the open-file limit and histograms.
+//!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
 
 #![forbid(unsafe_code)]
 

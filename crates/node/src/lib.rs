@@ -1,6 +1,8 @@
 //! Implements a cluster member as a deterministic state machine that takes [`event::Event`]s and returns
 //! [`event::Effects`].
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! [`node`] is the main loop, and owns the Raft group and the replicated state. Its components each have a module:
 //! leases, proposals, log writes, the apply queue, the record writer, checkpoints, compaction, snapshots, state health,
 //! failover and leadership transfer. Each owns its data and does not depend on the loop.

@@ -1,5 +1,7 @@
 //! Carries messages and snapshots between cluster members.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! The peer thread owns every connection. It serves HTTP/1.1 on `--listen-peer-urls`, where [`PeerHttp`] handles etcd's
 //! endpoints. Each member dials every other member, upgrades the request, and then sends frames one way. It opens two
 //! connections per peer: one for appends and proposals, which can be large, and one for everything else, so that

@@ -1,5 +1,7 @@
 //! Loads certificates and keys, and verifies certificate chains, for Cetera's server, clients and proxies.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! Verification gives the verdict of Go's `crypto/x509`, so certificates made for etcd keep working. The default
 //! verifier of rustls cannot do that: it rejects version 1 certificates and leaves that are also CAs, both of which
 //! common `openssl` commands produce, and it trusts expired roots.

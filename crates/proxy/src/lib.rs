@@ -1,5 +1,7 @@
 //! Implements `etcd gateway`, a TCP proxy, and `etcd grpc-proxy`, a gRPC proxy.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! Neither stores client data on disk.
 
 #![forbid(unsafe_code)]

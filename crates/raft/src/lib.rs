@@ -1,6 +1,8 @@
 //! Implements one member of a Raft group as a deterministic state machine. Input arrives through method calls, and
 //! [`Group::ready`] returns the resulting work. The crate uses no I/O, clock, threads or unseeded randomness.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! The algorithm comes from the `raft` library. No other crate names that library's types: callers use etcd's
 //! (`raftpb`), and the log holds etcd's `InternalRaftRequest` and `ConfChange` byte for byte. This crate settles the
 //! choices that the library leaves open:

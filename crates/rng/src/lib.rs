@@ -1,6 +1,8 @@
 //! Provides a seeded random number generator (SplitMix64) for election timeouts, the simulator, benchmark workloads and
 //! randomized tests. It is not cryptographically secure.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! A seed produces the same sequence in every build, because seeds that exposed a bug are recorded and replayed.
 
 #![forbid(unsafe_code)]

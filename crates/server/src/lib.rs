@@ -1,5 +1,7 @@
 //! Runs a Cetera member: frontend threads, node threads, HTTP endpoints, metrics and the program that starts them.
 //!
+//! This crate is internal to Cetera, except for its entry points; see `docs/reference/stability.md`.
+//!
 //! This crate connects the I/O-free `cetera-node` and `cetera-services` to sockets, threads and clocks. Configuration,
 //! logging, the peer transport and sockets are separate crates.
 

@@ -1,6 +1,8 @@
 //! Implements etcd's gRPC services without any I/O. The services turn batches of requests into batches of responses,
 //! and hand anything that must wait to the node with a ticket.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! Invariant: the services never block, and know nothing of sockets, HTTP, transport streams, clocks or an async
 //! runtime. They reach the frontend through [`transport`] and the rest of the member through [`NodeAccess`].
 //!

@@ -1,6 +1,8 @@
 //! Implements the replicated state machine. [`State::apply`] takes committed log entries in order and updates keys,
 //! leases, members, alarms, versions, users and roles identically on every member.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! Invariants:
 //! - Apply depends only on the log. It uses no clock, randomness, threads or flags. [`StateLimits`] can stop a member
 //!   or change how a response is encoded, but never changes the outcome of an entry.

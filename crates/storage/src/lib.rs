@@ -1,5 +1,7 @@
 //! Implements Cetera's durable storage: the write-ahead log, the revision log, checkpoints and the data directory.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! All file access goes through the [`vfs::Vfs`] trait, and only its real implementation touches the disk. The crate
 //! knows nothing about protobuf or consensus, starts no threads, and uses no clock, async runtime or socket. Callers
 //! decide what to write and when to sync.

@@ -1,5 +1,7 @@
 //! Implements etcd's TLS flags for inbound and outbound connections on the client and peer ports.
 //!
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
+//!
 //! [`Tls::load`] reads and validates the files. Later changes apply to new connections without a restart; if a file is
 //! corrupt or only partly replaced, the previous version stays in use. The loaders and the verifier come
 //! from [`pki`], which the client shares.
