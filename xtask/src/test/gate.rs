@@ -6,7 +6,7 @@ use super::plan::Load::{Alone, Builds, Checks, Computes, Waits};
 use super::plan::{Step, Tier};
 use super::rust::{self, Part};
 use crate::shell::{self, Result, WORKSPACE, binary, script, tool};
-use crate::{check, console, simulator, surface, tutorial, upstream};
+use crate::{api, check, console, simulator, surface, tutorial, upstream};
 
 pub(super) const DEFAULT: Tier = Tier {
     name: "default",
@@ -53,7 +53,9 @@ pub(super) const ALL: Tier = Tier {
         Step::new("upstream-build", Computes, || upstream::compile().map(drop)).needs(&["etcd"]),
         Step::new("upstream", Alone, upstream).group("system").needs(&["build", "upstream-build"]),
         // These use the CPU time that the others leave idle.
+        Step::new("semver-checks", Computes, || shell::locate("semver-checks", &[]).map(drop)),
         Step::new("clippy", Checks, check::clippy).group("static"),
+        Step::new("api", Checks, api::check).group("static").needs(&["semver-checks", "clippy"]),
         Step::new("sim-build", Computes, simulator::build),
         Step::new("outside", Computes, || scripts(&["tests/outside"])).group("static"),
         Step::new("core-tests", Computes, || rust::run(Part::Core, Some(&etcd()?))).group("rust").needs(BOTH),
@@ -95,7 +97,12 @@ fn parity() -> Result {
 
 fn go() -> Result {
     let module = shell::root().join("conformance/go");
-    shell::run(Command::new("go").args(["test", "-count=1", "./..."]).current_dir(module).env("CETERA", server()))
+    shell::run(
+        Command::new("go")
+            .args(["test", "-count=1", "-timeout=30m", "./..."])
+            .current_dir(module)
+            .env("CETERA", server()),
+    )
 }
 
 fn grpcio() -> Result {

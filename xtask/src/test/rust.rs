@@ -28,6 +28,9 @@ const CORE: [&str; 10] = [
 /// The number of executables that run at once. Each of them runs one test per core.
 const OVERLAP: usize = 3;
 
+/// The test target that measures delays, and so runs after the others.
+const ALONE: &str = "delays";
+
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Part {
     /// The tests of the deterministic crates.
@@ -64,23 +67,11 @@ pub(super) fn run(part: Part, etcd: Option<&str>) -> Result {
     // The server's process tests take the longest, so they start first.
     executables.sort_by_key(|executable| (!executable.package_dir.ends_with("crates/cetera"), executable.name()));
 
+    let run = |executable: &Executable| executable.run(etcd).err().map(|output| (executable.name(), output));
+    let (alone, shared): (Vec<_>, Vec<_>) = executables.into_iter().partition(|executable| executable.target == ALONE);
     let workers = if part == Part::Core { 1 } else { OVERLAP };
-    let failures: Vec<_> = shell::in_parallel(&executables, workers, |executable| {
-        let mut command = Command::new(&executable.path);
-        command.current_dir(&executable.package_dir);
-        if let Some(etcd) = etcd {
-            command.env("REAL_ETCD", etcd).arg("--include-ignored");
-            command.args(super::weekly::S3_TESTS.map(|name| format!("--skip={name}")));
-        }
-        let (output, result) = shell::run_captured(&mut command);
-        if result.is_ok() {
-            say(&format!("--- {}\n{output}", executable.name()));
-        }
-        result.is_err().then(|| (executable.name(), output))
-    })
-    .into_iter()
-    .flatten()
-    .collect();
+    let failures: Vec<_> =
+        shell::in_parallel(&shared, workers, run).into_iter().chain(alone.iter().map(run)).flatten().collect();
     // Failures come last, where a reader of the log looks first.
     failures.iter().for_each(|(name, output)| say(&format!("--- {name}\n{output}")));
     let names: Vec<_> = failures.into_iter().map(|(name, _)| name).collect();
@@ -110,6 +101,20 @@ impl Executable {
             package_dir: Path::new(artifact["manifest_path"].as_str()?).parent()?.to_owned(),
             target: artifact["target"]["name"].as_str()?.to_owned(),
         })
+    }
+
+    /// Runs the tests. Prints the output if they pass, and returns it as the error otherwise.
+    fn run(&self, etcd: Option<&str>) -> Result {
+        let mut command = Command::new(&self.path);
+        command.current_dir(&self.package_dir);
+        if let Some(etcd) = etcd {
+            command.env("REAL_ETCD", etcd).arg("--include-ignored");
+            command.args(super::weekly::S3_TESTS.map(|name| format!("--skip={name}")));
+        }
+        let (output, result) = shell::run_captured(&mut command);
+        result.map_err(|error| format!("{output}{error}\n"))?;
+        say(&format!("--- {}\n{output}", self.name()));
+        Ok(())
     }
 
     fn name(&self) -> String {
