@@ -34,7 +34,7 @@ pub(super) const HISTORY_HEADER: &str = cetera_interop::rafthttp::CETERA_HEADER;
 pub(super) const MIN_CLUSTER_VERSION: &str = "3.0.0";
 const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
 /// The longest reason for a rejection that is kept. Members send a few words.
-const REASON_BYTES_MAX: usize = 16 << 10;
+pub(crate) const REASON_BYTES_MAX: usize = 1 << 10;
 
 /// An upgraded connection or a tunnel.
 pub(super) type Channel = Either<Stream, Either<DuplexStream, Replaying>>;

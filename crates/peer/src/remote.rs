@@ -14,7 +14,7 @@ use cetera_node::history::History;
 use cetera_state::member::{self, Member};
 use cetera_tls::Tls;
 
-use crate::dial::HISTORY_HEADER;
+use crate::dial::{HISTORY_HEADER, REASON_BYTES_MAX};
 
 /// Enough for a list of a thousand members.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
@@ -139,7 +139,7 @@ pub fn downgrade_enabled_at(member: &Member, timeout: Duration) -> Option<bool> 
     ask_member(member, "/downgrade/enabled", timeout, |answer| match answer.body.trim_ascii() {
         b"true" => Ok(true),
         b"false" => Ok(false),
-        other => Err(format!("{:?} is neither true nor false", String::from_utf8_lossy(other))),
+        other => Err(format!("{:?} is neither true nor false", excerpt(other))),
     })
 }
 
@@ -187,8 +187,13 @@ fn require_ok(url: &str, path: &str, answer: Response) -> Result<Response, Strin
     if answer.status == 200 {
         return Ok(answer);
     }
-    let text = String::from_utf8_lossy(&answer.body);
+    let text = excerpt(&answer.body);
     Err(format!("Get {:?}: status {}: {}", format!("{url}{path}"), answer.status, text.trim_end()))
+}
+
+/// Returns as much of a body as belongs in a log line.
+fn excerpt(body: &[u8]) -> String {
+    String::from_utf8_lossy(&body[..body.len().min(REASON_BYTES_MAX)]).into_owned()
 }
 
 /// Sends an empty POST request to the member at `url`, and returns the response whatever its status.
@@ -272,6 +277,14 @@ mod tests {
         let url = one_answer(REFUSED);
         let error = get(&url, "/members", PATIENCE).expect_err("refused");
         assert_eq!(error, format!("Get \"{url}/members\": status 412: no"));
+    }
+
+    #[test]
+    fn a_long_error_body_is_shortened() {
+        let url = one_answer(format!("HTTP/1.1 503 x\r\nContent-Length: 100000\r\n\r\n{}", "z".repeat(100_000)).leak());
+        let answer = post(&url, "/members", Duration::from_secs(60)).expect("a response");
+        let error = require_ok(&url, "/members", answer).expect_err("status 503");
+        assert_eq!(error.matches('z').count(), REASON_BYTES_MAX);
     }
 
     #[test]
