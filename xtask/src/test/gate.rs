@@ -41,7 +41,7 @@ pub(super) const ALL: Tier = Tier {
         Step::new("client-faults", Alone, client_faults).group("clients").needs(BUILD),
         Step::new("swap", Alone, swap).group("system").needs(BOTH),
         Step::new("chaos", Alone, chaos).group("system").needs(BUILD),
-        Step::new("runbooks", Waits, || shell::run(script("tests/runbooks").arg(server())))
+        Step::new("runbooks", Alone, || shell::run(script("tests/runbooks").arg(server())))
             .group("system")
             .needs(BUILD),
         Step::new("tutorial", Waits, tutorial).group("clients").needs(BOTH),

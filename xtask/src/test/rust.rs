@@ -26,10 +26,10 @@ const CORE: [&str; 10] = [
 ];
 
 /// The number of executables that run at once. Each of them runs one test per core.
-const OVERLAP: usize = 3;
+const OVERLAP: usize = 2;
 
-/// The test target that measures delays, and so runs after the others.
-const ALONE: &str = "delays";
+/// The executables that check how long something takes, and so run after the others.
+const ALONE: [&str; 2] = ["crates/cetera (delays)", "crates/testing (users)"];
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Part {
@@ -68,7 +68,7 @@ pub(super) fn run(part: Part, etcd: Option<&str>) -> Result {
     executables.sort_by_key(|executable| (!executable.package_dir.ends_with("crates/cetera"), executable.name()));
 
     let run = |executable: &Executable| executable.run(etcd).err().map(|output| (executable.name(), output));
-    let (alone, shared): (Vec<_>, Vec<_>) = executables.into_iter().partition(|executable| executable.target == ALONE);
+    let (alone, shared): (Vec<_>, Vec<_>) = executables.into_iter().partition(|it| ALONE.contains(&it.name().as_str()));
     let workers = if part == Part::Core { 1 } else { OVERLAP };
     let failures: Vec<_> =
         shell::in_parallel(&shared, workers, run).into_iter().chain(alone.iter().map(run)).flatten().collect();
