@@ -60,8 +60,7 @@ pub(crate) fn check() -> Result {
 
 /// Returns the directory with the release's rustdoc JSON, which is generated once for each toolchain.
 fn released(work: &Path) -> Result<PathBuf> {
-    let cache = std::env::var_os("XDG_CACHE_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache"))).ok_or("HOME is not set")?.join("cetera");
+    let cache = shell::cache_dir()?;
     let rustc = shell::output(Command::new("rustc").arg("--version"))?;
     let directory = cache.join(format!("api-{}-{}", &RELEASE[..8], rustc.split(' ').nth(1).unwrap_or_default()));
     fs::create_dir_all(&cache).map_err(at(&cache))?;

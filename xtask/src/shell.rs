@@ -139,6 +139,13 @@ pub(crate) fn target_dir() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
+/// Returns the directory that holds the user's cached tools.
+pub(crate) fn cache_dir() -> Result<PathBuf> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let base = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
+    Ok(base.ok_or("cannot find a cache directory; set HOME or XDG_CACHE_HOME")?.join("cetera"))
+}
+
 /// Builds the server in the release profile and returns its path.
 pub(crate) fn server() -> Result<String> {
     cargo(&["build", "--locked", "--quiet", "-p", "cetera", "--release"], &[])?;

@@ -60,7 +60,7 @@ impl fmt::Display for Test {
 /// Compiles the suites unless they are cached. Returns the directory that holds a binary named after each suite, and
 /// the certificates in `fixtures`.
 pub(crate) fn compile() -> Result<PathBuf> {
-    let dir = cache_dir()?.join(format!("upstream-{:016x}", sources_hash()?));
+    let dir = shell::cache_dir()?.join(format!("upstream-{:016x}", sources_hash()?));
     let failed = |error| format!("{}: {error}", dir.display());
     fs::create_dir_all(&dir).map_err(failed)?;
     // A concurrent run waits, then reuses the binaries.
@@ -89,12 +89,6 @@ fn go() -> Command {
     go.args(["-n", "19", "go"]).current_dir(shell::root().join(MODULE));
     go.envs([("GOFLAGS", "-mod=readonly"), ("GOWORK", "off"), ("CGO_ENABLED", "0")]);
     go
-}
-
-fn cache_dir() -> Result<PathBuf> {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let base = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
-    Ok(base.ok_or("cannot find a cache directory; set HOME or XDG_CACHE_HOME")?.join("cetera"))
 }
 
 /// Hashes the files that determine the binaries.
