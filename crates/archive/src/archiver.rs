@@ -8,6 +8,7 @@
 //!
 //! - Only committed entries and states are uploaded, so a deposed leader's uploads agree with its successor's.
 //! - A member writes to a timeline, or reports its head, only with proof that its log continues that timeline.
+//! - A member writes nothing until its node has compared its log with the archive ([`cetera_node::standing`]).
 //! - A member without a key writes nothing to an encrypted archive, unless its options allow that.
 //! - The head is written after the objects that it describes, and its mark is a state that the leader observed.
 //! - [`Archiver::sample`] and [`Archiver::status`] never wait for the store.
@@ -18,9 +19,11 @@ mod flush;
 mod follow;
 mod head;
 mod marks;
+mod ownership;
 mod proof;
 mod resume;
 mod review;
+mod scrub;
 mod shared;
 mod stream;
 #[cfg(test)]
@@ -132,8 +135,13 @@ impl Archiver {
         if leads(&published) {
             shared.attempted_term = published.term;
         }
+        if awaits_archive(&published) {
+            shared.testified = Some((published.term, published.leader));
+        }
         drop(shared);
         let result = match leads(&published) {
+            _ if published.history.stop.is_some() => Ok(false),
+            _ if awaits_archive(&published) => self.testify(&published).map(|()| false).map_err(Into::into),
             true => self.lead(&mut stream, published.term),
             false => self.follow(&mut stream.follower, &published).map(|()| false),
         };
@@ -150,10 +158,13 @@ impl Archiver {
     /// full chunk is waiting, or the head is out of date. A failed `sync` always waits for the interval.
     pub fn is_due(&self) -> bool {
         let published = self.source.published();
-        if self.is_stopped() || !leads(&published) {
+        if self.is_stopped() {
             return false;
         }
         let shared = self.shared();
+        if !leads(&published) {
+            return awaits_archive(&published) && shared.testified != Some((published.term, published.leader));
+        }
         if shared.attempted_term != published.term || shared.is_sync_requested {
             return true;
         }
@@ -168,7 +179,7 @@ impl Archiver {
 
     pub fn status(&self) -> Status {
         let published = self.observe();
-        self.shared().status(&published)
+        self.shared().status(&published, self.options.interval_ms)
     }
 
     /// Cancels a base that is being uploaded, and ends maintenance. `flush` can still upload the last entries.
@@ -210,9 +221,18 @@ impl Archiver {
     }
 }
 
-/// Returns whether the member may write to the archive.
+/// Returns whether the member is the one that writes to the archive.
 fn leads(published: &Published) -> bool {
-    published.leader == published.member_id && !published.withholds_state() && published.history.history.is_decided()
+    published.leader == published.member_id && may_write(published)
+}
+
+fn may_write(published: &Published) -> bool {
+    !published.withholds_state() && published.history.history.is_decided() && !published.history.awaits_archive
+}
+
+/// Returns whether the node needs to know what the archive shows about its history.
+fn awaits_archive(published: &Published) -> bool {
+    published.history.awaits_archive && published.history.history.is_decided()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::layout::{self, BaseName, ChunkName};
 use crate::records::{self, FORMAT, Head, Manifest, Mark, Timeline};
 use crate::store::Object;
+use crate::succession::{self, Claim};
 use crate::{Error, Store};
 
 /// A listing may be incomplete, so this many numbers before the last timeline are read even if they are not listed.
@@ -70,6 +71,8 @@ pub struct Catalog {
     pub number: u32,
     pub timeline: Timeline,
     pub head: Option<Head>,
+    /// Whether the timeline has taken over the archive. A later one may have done so too.
+    pub is_owner: bool,
     /// The numbered heads, oldest first.
     pub heads: Vec<Object>,
     /// The complete bases, in ascending order of index.
@@ -133,7 +136,24 @@ impl Catalog {
             problems.extend(lost.as_ref().map(|path| Error::corrupt(path, "it is missing or has the wrong size")));
             lost.is_none()
         });
-        Ok(Self { number, timeline, head, heads, bases, base_files, chunks, stored_ms, modified_ms, problems })
+        let is_owner = succession::is_owner(store, number, &timeline)?;
+        Ok(Self {
+            number,
+            timeline,
+            head,
+            is_owner,
+            heads,
+            bases,
+            base_files,
+            chunks,
+            stored_ms,
+            modified_ms,
+            problems,
+        })
+    }
+
+    pub(crate) fn claim(&self) -> Claim<'_> {
+        Claim { timeline: &self.timeline, head: self.head.as_ref(), is_owner: self.is_owner }
     }
 
     /// Returns the restorable windows in ascending order. There is a gap between each one and the next.

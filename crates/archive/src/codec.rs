@@ -16,6 +16,11 @@ pub trait Cipher: Send + Sync {
     /// Encrypts what `fill` writes.
     fn encrypt(&self, out: &mut dyn Write, fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>) -> io::Result<()>;
 
+    /// Returns whether it has a private key for what it encrypts.
+    fn can_decrypt(&self) -> bool {
+        true
+    }
+
     /// Fails with [`io::ErrorKind::PermissionDenied`] if no key matches.
     fn decrypt<'a>(&self, input: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>>;
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! timelines/00000001.json                       a Timeline, claimed by conditional create
+//! 00000001/owner.json                           an Owner, once the timeline has taken over the archive
 //! 00000001/head.json                            a Head, the only object that is ever replaced
 //! 00000001/heads/NUMBER.json                    the Heads, if the store does not allow that
 //! 00000001/bases/INDEX-ID/snapshot.db.zst       etcd's snapshot file
@@ -29,6 +30,10 @@ pub fn parse_timeline(path: &str) -> Option<u32> {
 /// Returns the directory that holds the head, bases and log of a timeline.
 pub fn root(timeline: u32) -> String {
     format!("{timeline:08}")
+}
+
+pub fn owner(timeline: u32) -> String {
+    format!("{timeline:08}/owner.json")
 }
 
 pub fn head(timeline: u32) -> String {

@@ -21,6 +21,7 @@ pub mod snapshot;
 mod source;
 pub mod status;
 pub mod store;
+pub mod succession;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

@@ -179,6 +179,20 @@ pub struct Head {
     pub restorable: bool,
     /// Whether the leader encrypts. Older releases omit this.
     pub encrypted: Option<bool>,
+    /// How often a running leader rewrites the head. Older releases omit this, and the fields below.
+    pub interval_ms: Option<u64>,
+    /// Whether a restore without `--timeline` would fail or return another timeline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub contested: bool,
+    /// Whether that is final, because another cluster owns the archive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guest: bool,
+}
+
+/// States that a timeline has taken over the archive from all earlier ones. See [`crate::succession`].
+#[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Owner {
+    pub timeline_id: Hex,
 }
 
 /// Describes a complete base.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cetera_node::Published;
+use cetera_node::standing::ArchiveEvidence;
 use cetera_state::StateExport;
 use cetera_storage::wal::WalReader;
 
@@ -25,6 +26,10 @@ pub trait Source: Send + Sync {
 
     /// Asks the member to retain the log entries after `index`, as far as its limits allow.
     fn retain(&self, index: u64);
+
+    /// Passes on what the archive shows about the member's history. A member whose published state
+    /// [awaits the archive](cetera_node::history::HistoryStatus::awaits_archive) needs this.
+    fn testify(&self, _evidence: ArchiveEvidence) {}
 
     /// Returns whether the disk is nearly full. An export keeps deleted files open, so it must then be dropped.
     fn is_low_on_space(&self) -> bool;

@@ -17,6 +17,15 @@ pub struct Status {
     /// Totals since this member started.
     pub errors: u64,
     pub uploaded_bytes: u64,
+    /// Whether the lag is more than uploads at the usual interval can explain.
+    pub is_overdue: bool,
+}
+
+impl Status {
+    /// Returns whether a restore without options returns this cluster's state as of the last few intervals.
+    pub fn is_restorable(&self) -> bool {
+        !self.is_overdue && self.head.as_ref().is_some_and(|head| head.restorable && !head.contested)
+    }
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]

@@ -237,6 +237,8 @@ impl Source for Member {
             migration: Arc::default(),
             downgrade_target: None,
             log_failed: false,
+            directory_loss: None,
+            disk_stalled: false,
             db_bytes: 0,
         })
     }

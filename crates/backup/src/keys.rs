@@ -81,6 +81,10 @@ impl Cipher for Keys {
         writer.finish().map(drop)
     }
 
+    fn can_decrypt(&self) -> bool {
+        !self.identities.is_empty()
+    }
+
     fn decrypt<'a>(&self, input: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>> {
         let denied = |cause| io::Error::new(io::ErrorKind::PermissionDenied, cause);
         if self.identities.is_empty() {

@@ -2,6 +2,7 @@
 
 mod directory;
 mod failure;
+mod patience;
 mod runtime;
 mod s3;
 mod stream;
@@ -15,11 +16,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use cetera_archive::store::{Object, Store, StoreError, StoreErrorKind, Upload};
 
+use self::patience::{Patience, Resumed};
 use self::{directory::Directory, failure::Failure, runtime::Runtime};
 use crate::Location;
 
 /// The longest wait for a response, for a page of a listing, or for more data of a download.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a reader retries one call to S3. The archiver has its own schedule, and a directory does not recover.
+const READ_PATIENCE: Duration = Duration::from_secs(60);
 /// Short, because the store has often just failed, or the server is stopping.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -69,12 +73,15 @@ trait Parts: Send {
 pub(crate) struct Client {
     backend: Arc<dyn Backend>,
     access: Access,
+    patience: Patience,
 }
 
 impl Client {
     pub(crate) fn open(location: &Location, access: Access) -> Result<Self, String> {
         let variable = |name: &str| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned());
-        Self::new(location, access, &variable, TIMEOUT)
+        let is_patient = access == Access::Read && location.bucket.is_some();
+        let patience = if is_patient { Patience::new(READ_PATIENCE) } else { Patience::default() };
+        Ok(Self { patience, ..Self::new(location, access, &variable, TIMEOUT)? })
     }
 
     fn new(location: &Location, access: Access, variables: s3::Variables, timeout: Duration) -> Result<Self, String> {
@@ -84,7 +91,7 @@ impl Client {
             Some(bucket) => Arc::new(s3::S3::new(bucket, path, variables, runtime, timeout)?),
             None => Arc::new(Directory::new(format!("/{path}").into(), access, runtime, timeout)),
         };
-        Ok(Self { backend, access })
+        Ok(Self { backend, access, patience: Patience::default() })
     }
 
     /// Returns the size above which an upload takes several parts.
@@ -108,7 +115,8 @@ impl Client {
 
 impl Store for Client {
     fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
-        let listed = if dir.is_empty() { Ok(()) } else { validate(dir) }.and_then(|()| self.backend.list(dir, after));
+        let valid = if dir.is_empty() { Ok(()) } else { validate(dir) };
+        let listed = valid.and_then(|()| self.patience.retry(|| self.backend.list(dir, after)));
         let mut objects = listed.map_err(|failure| failure.of("list", dir))?;
         objects.retain(|object| Some(&*object.path) > after);
         objects.sort_unstable_by(|a, b| a.path.cmp(&b.path));
@@ -117,8 +125,9 @@ impl Store for Client {
     }
 
     fn read(&self, path: &str) -> Result<Box<dyn Read + Send>, StoreError> {
-        let download = validate(path).and_then(|()| self.backend.read(path));
-        Ok(Box::new(stream::Reader::new(download.map_err(|failure| failure.of("read", path))?, path)))
+        let download = validate(path).and_then(|()| self.patience.retry(|| self.backend.read(path)));
+        let download = Resumed(download.map_err(|failure| failure.of("read", path))?, self.patience.clone());
+        Ok(Box::new(stream::Reader::new(Box::new(download), path)))
     }
 
     fn put(&self, path: &str, data: Bytes) -> Result<(), StoreError> {

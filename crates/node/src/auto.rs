@@ -27,5 +27,5 @@ pub use self::admission::{JoinReply, Outcome, Policy};
 pub use self::applicant::{Applicant, Joined, Plan, Step};
 pub use self::learners::is_automatic;
 pub use self::report::{Listed, Phase, Report, Silence, Survey};
-pub use self::review::{Removal, Verdict, check_identity, is_safe_to_be_ready, review};
+pub use self::review::{ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_safe_to_be_ready, review};
 pub use self::status::Status;

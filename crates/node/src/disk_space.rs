@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cetera_storage::vfs::Vfs;
+use cetera_storage::vfs::{Loss, Vfs};
 use cetera_storage::{checkpoint, datadir};
 
 #[derive(Copy, Clone, Debug)]
@@ -14,6 +14,8 @@ pub struct DiskSpace {
     pub wal_free: Option<u64>,
     /// Size of the newest checkpoint plus its copy, as an estimate for the next one.
     pub checkpoint: u64,
+    /// See [`Vfs::loss`]. Only [`crate::job::Job::MeasureDisk`] checks this.
+    pub loss: Option<Loss>,
 }
 
 impl DiskSpace {
@@ -21,7 +23,7 @@ impl DiskSpace {
     pub fn at(vfs: &dyn Vfs, checkpoints: &Path) -> Self {
         let checkpoint = 2 * checkpoint::newest_bytes(vfs, checkpoints).unwrap_or(0);
         let wal_free = vfs.free_bytes(&checkpoints.with_file_name(datadir::WAL)).ok();
-        Self { free: vfs.free_bytes(checkpoints).ok(), wal_free, checkpoint }
+        Self { free: vfs.free_bytes(checkpoints).ok(), wal_free, checkpoint, loss: None }
     }
 
     /// Returns `reserve_bytes` plus space for the next checkpoint, without which no space can be reclaimed. Returns 0

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cetera_proto::ceterapb::DiskStatus;
+use cetera_storage::vfs::Loss;
 
 use crate::limits;
 use crate::published::SlowDisk;
@@ -19,6 +20,12 @@ pub(crate) struct Disks {
     /// The last status of each member that sends one.
     others: BTreeMap<u64, DiskStatus>,
     slow: Arc<Vec<SlowDisk>>,
+    /// Whether writes that grow the store are rejected for lack of space.
+    pub(crate) is_full: bool,
+    /// Set once a restart would not find this member's files.
+    pub(crate) loss: Option<Loss>,
+    /// See [`crate::Published::disk_stalled`].
+    pub(crate) is_stalled: bool,
 }
 
 impl Disks {

@@ -15,12 +15,14 @@ use cetera_state::{Applied, ApplyError, StateExport};
 use cetera_storage::wal::WalBatch;
 
 use crate::auto::{JoinReply, Report};
+use crate::history::History;
 use crate::job::{Job, JobDone};
 use crate::migration::Comparison;
 pub use crate::migration::Implementation;
 use crate::published::Published;
 use crate::retention::Unarchived;
 use crate::snapshot::{PreparedSnapshot, SnapshotSend};
+use crate::standing::ArchiveEvidence;
 use crate::tally::Tally;
 
 /// Identifies a waiting request by its frontend thread and slot. Opaque to the node.
@@ -170,6 +172,12 @@ pub enum Event {
     /// Writes and membership changes that their clients have canceled. Those that have not left this member are dropped
     /// without a reply.
     Withdraw(Vec<Ticket>),
+    /// A member of this history, which was started with `--force-new-cluster`, reports that it has removed this one.
+    Dropped(History),
+    /// A member of this history called, and this member, which is alone, neither lists nor has removed it.
+    Stranger(History),
+    /// What the backup archive shows about this member's history.
+    Archive(Box<ArchiveEvidence>),
 }
 
 /// The reason that the node did not complete a request. `E:` names the corresponding etcd error.

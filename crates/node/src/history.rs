@@ -28,12 +28,14 @@ pub(crate) mod file;
 mod peers;
 
 use std::fmt;
+use std::sync::Arc;
 
 use cetera_proto::ceterapb::HistoryStamp;
 use cetera_state::EMPTY_ORIGIN;
 
 pub(crate) use self::file::HistoryFile;
 pub(crate) use self::peers::{Admission, Peers};
+use crate::standing::Stop;
 
 /// The origin of a joiner in a legacy history that has not received a snapshot. Its state is the log applied to an empty state,
 /// which is wrong if the cluster was restored.
@@ -67,8 +69,14 @@ impl History {
         History { id: random.clamp(Self::LEGACY.id + 1, Self::ETCD.id - 1), ..self }
     }
 
-    /// Returns the history that `--force-new-cluster` branches from this one.
-    pub(crate) fn branched(self, random: u64) -> History {
+    /// Returns the history that `--force-new-cluster` branches from this one. It must outrank a branch that has dropped
+    /// this member, or that branch could drop it again.
+    pub(crate) fn branched_past(self, dropped_by: Option<History>, random: u64) -> History {
+        let rival = dropped_by.filter(|it| it.id == self.id).map_or(0, |it| it.branch);
+        History { branch: self.branch.max(rival), ..self }.branched(random)
+    }
+
+    fn branched(self, random: u64) -> History {
         let parent = if self.is_decided() { self } else { self.decided(random) };
         History { branch: parent.branch.wrapping_add(1 + random % (1 << 40)), ..parent }
     }
@@ -194,6 +202,10 @@ pub struct HistoryStatus {
     /// The member encountered another history and has had no leader since. It rejects requests, because its data may be
     /// obsolete.
     pub isolated: bool,
+    /// Set, along with `isolated`, if newer data is known to exist.
+    pub stop: Option<Arc<Stop>>,
+    /// The member must not write to the backup archive until it has [compared](crate::Event::Archive) its log with it.
+    pub awaits_archive: bool,
 }
 
 #[cfg(test)]

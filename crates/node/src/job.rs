@@ -268,7 +268,9 @@ impl Job {
                 Ok(_) => JobDone::Removed,
                 Err(error) => JobDone::Failed { what: Work::Remove, error: error.to_string() },
             },
-            Self::MeasureDisk => JobDone::Measured(DiskSpace::at(vfs.as_ref(), checkpoints)),
+            Self::MeasureDisk => {
+                JobDone::Measured(DiskSpace { loss: vfs.loss(), ..DiskSpace::at(vfs.as_ref(), checkpoints) })
+            }
             Self::SyncLog(sync) => match sync.run() {
                 Ok(()) => JobDone::LogSynced,
                 Err(error) => JobDone::Failed { what: Work::Checkpoint, error: error.to_string() },

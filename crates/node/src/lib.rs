@@ -49,6 +49,7 @@ mod retention;
 pub mod salvage;
 pub mod shell;
 pub mod snapshot;
+pub mod standing;
 pub mod tally;
 mod transfers;
 

@@ -160,6 +160,8 @@ pub const HANDOVER_ELECTIONS: u64 = 5;
 /// Election timeouts that one sync may take before the disk counts as stalled. A stalled leader waits this long
 /// instead of [`HANDOVER_ELECTIONS`].
 pub const STALL_ELECTIONS: u64 = 2;
+/// An idle member syncs its log this often, so that a disk that hangs is noticed before a write needs it.
+pub const DISK_PROBE_MS: u64 = 10_000;
 
 /// The most election timeouts that a candidate waits in addition for votes from slow disks.
 pub const VOTE_ELECTIONS_MAX: u64 = 6;

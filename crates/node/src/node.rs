@@ -36,6 +36,7 @@ mod propose;
 mod publish;
 mod reads;
 mod stall;
+mod standing;
 mod transfer;
 
 use std::collections::VecDeque;
@@ -79,6 +80,7 @@ use crate::read::Reads;
 use crate::record_writer::RecordWriter;
 use crate::retention::Retention;
 use crate::snapshot::{IncomingSnapshots, OutgoingSnapshots};
+use crate::standing::{Evidence, Standing};
 use crate::transfers::Transfers;
 
 pub struct Node {
@@ -87,9 +89,14 @@ pub struct Node {
     state: State,
     mode: Mode,
     peers: Peers,
+    evidence: Evidence,
+    /// The last conclusion from `evidence`.
+    standing: Standing,
     contacts: Contacts,
     migration: Migration,
     now_ms: u64,
+    /// The time of the first tick. The recovery before it may have taken long.
+    started_ms: Option<u64>,
     clock: Clock,
 
     /// The last observed leadership, used to detect changes, and the time at which the leader last changed.
@@ -153,6 +160,8 @@ enum Mode {
     Running,
     /// The log failed. The member does not acknowledge entries or vote, but serves reads that need neither.
     Failed,
+    /// The cluster has continued without this data. The member is silent, and serves nothing.
+    Superseded,
     Stopped,
 }
 
@@ -191,9 +200,12 @@ impl Node {
         let mut node = Self {
             mode: Mode::Running,
             peers,
+            evidence: disk.evidence,
+            standing: Standing::Current,
             contacts: Contacts::default(),
             migration: Migration { status: Arc::default(), annotation: config.etcd_flags.annotation() },
             now_ms,
+            started_ms: None,
             clock: Clock::default(),
             leadership: Leadership::of(&group),
             leader_since_ms: now_ms,
@@ -230,6 +242,10 @@ impl Node {
             state,
         };
         node.annotate_entries();
+        // The member is new, so it has no effects to perform.
+        node.settle_standing(&mut Effects::default());
+        node.settle_history()?;
+        node.publish(&mut Effects::default())?;
         if disk.needs_checkpoint {
             node.checkpoints.expedite(&node.published.view);
         }
@@ -359,8 +375,10 @@ impl Node {
         //
         // Apply first: the group does not campaign while a committed membership change is unapplied.
         self.advance(effects)?;
+        self.settle_standing(effects);
         self.campaign_if_requested();
         self.campaign_if_due(effects);
+        self.wake_after_inquiry(effects);
         // A new cluster's first request is its history ID. Client proposals are held until that is applied.
         if self.propose_history_id() {
             self.advance(effects)?;
@@ -502,9 +520,10 @@ impl Node {
         Ok(())
     }
 
-    /// Returns whether the log failed in a cluster with other voters. They see this member as down, and it cannot lead.
+    /// Returns whether this member is superseded, or its log failed in a cluster with other voters. They see it as down,
+    /// and it cannot lead.
     fn is_cut_off(&self) -> bool {
-        self.mode == Mode::Failed && !self.group.is_sole_voter()
+        self.mode == Mode::Superseded || self.mode == Mode::Failed && !self.group.is_sole_voter()
     }
 
     fn leader(&self) -> u64 {

@@ -10,6 +10,7 @@ use cetera_proto::etcdserverpb::AlarmMember;
 use cetera_state::auth::AuthStore;
 use cetera_state::member::Member;
 use cetera_state::{EtcdFlags, StateHash};
+use cetera_storage::vfs::Loss;
 
 use crate::freshness::{Freshness, Stale};
 use crate::history::HistoryStatus;
@@ -106,6 +107,11 @@ pub struct Published {
     pub downgrade_target: Option<Arc<str>>,
     /// Whether the write-ahead log has failed. Nothing is acknowledged until the member restarts, but reads continue.
     pub log_failed: bool,
+    /// Set, along with `log_failed`, once a restart would not find this member's files. This process may then hold the
+    /// last copy of the data.
+    pub directory_loss: Option<Loss>,
+    /// Whether a sync has taken several election timeouts, and another voter's disk is much faster.
+    pub disk_stalled: bool,
     /// The size that counts against the quota: live keys, retained history and leases, rounded up to whole pages. It
     /// excludes garbage, so defragmentation would not reduce it.
     pub db_bytes: u64,
@@ -116,6 +122,11 @@ impl Published {
     /// readiness, gRPC health and the requests that require a leader all use it.
     pub fn staleness(&self, now_ms: u64) -> Option<Stale> {
         self.freshness.staleness(self.no_leader_since_ms, now_ms)
+    }
+
+    /// Returns whether only a restart can make this member acknowledge writes again, and would lose nothing.
+    pub fn needs_restart(&self) -> bool {
+        self.log_failed && self.directory_loss.is_none()
     }
 
     /// Returns whether the applied state lists this member as a voter.

@@ -62,6 +62,7 @@ use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{Unannotated, decode, each_logged, replay_entry};
 use crate::retention::Unarchived;
 use crate::snapshot::SnapshotReceiver;
+use crate::standing::{Evidence, Patience};
 
 #[derive(Clone, Debug)]
 pub struct Start {
@@ -110,6 +111,9 @@ pub struct Start {
     /// `laggard_log_bytes` is set.
     pub wal: WalOptions,
     pub log: RevLogOptions,
+    pub patience: Patience,
+    /// See [`NodeConfig::quota_bytes`].
+    pub quota_bytes: Option<u64>,
 }
 
 impl Default for Start {
@@ -140,6 +144,8 @@ impl Default for Start {
             keep: Keep::default(),
             wal: WalOptions::default(),
             log: RevLogOptions::default(),
+            patience: Patience::default(),
+            quota_bytes: None,
         }
     }
 }
@@ -293,11 +299,12 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     replayed_bytes += replay(&mut applied_state, &reader, commit, &mut unannotated, &mut corrupt)?;
     let replayed = applied_state.applied_index() - restored;
     history = found.after_replay(history, &history_file, &applied_state)?;
+    let mut stop = history_file.read_stop(history).map_err(storage)?;
     if let Some(forced) = &mut forced {
         alone::check(metadata.node_id, &applied_state)?;
         // The new branch must be durable before the log departs from the old history.
-        history = history.branched(start.nonce);
-        history_file.write(history).map_err(storage)?;
+        history = history.branched_past(stop.take().map(|stop| stop.newer), start.nonce);
+        history_file.write(history).and_then(|()| history_file.remove_stop()).map_err(storage)?;
         alone::force(metadata.node_id, forced, &mut wal, &mut hard_state, &mut applied_state)?;
     }
     let applied = applied_state.applied_index();
@@ -355,6 +362,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         backlog_bytes: start.backlog_bytes,
         yields_on_stall: start.yields_on_stall,
         joins: start.joins,
+        quota_bytes: start.quota_bytes,
     };
     let log = checkpoint.map_or(0, |(_, log)| log);
     let is_broken = corrupt.found.is_some();
@@ -379,10 +387,20 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let silent_bytes =
         start.silent_log_bytes.unwrap_or_else(|| kept(limits::SILENT_LOG_SHARE).min(limits::SILENT_LOG_BYTES_MAX));
     let following_bytes = kept(limits::FOLLOWING_LOG_SHARE);
+    // No evidence can concern a history that begins now, and etcd members give none.
+    let is_new = report.forced.is_some()
+        || !history.is_decided()
+        || history.is_restored() && last.0 == bootstrap::BOOTSTRAP_TERM;
+    let patience = match is_new || applied_state.is_migrating() {
+        true => Patience { archive_ms: start.patience.archive_ms.map(|_| 0), ..Patience::default() },
+        false if first_start => Patience { archive_ms: start.patience.archive_ms.map(|_| 0), ..start.patience },
+        false => start.patience,
+    };
     let disk = Disk {
         wal: reader,
         history,
         history_file,
+        evidence: Evidence::new(patience, stop),
         log,
         trust,
         replayed_bytes,

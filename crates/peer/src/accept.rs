@@ -390,6 +390,9 @@ fn check_sender(
     if !is_peer {
         if is_for_me {
             net.tell(Event::PeerUnlisted(from));
+            if net.is_alone() {
+                net.tell(Event::Stranger(history));
+            }
         }
         if !urls.is_empty() {
             net.learn(from, urls);

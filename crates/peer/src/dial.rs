@@ -62,8 +62,8 @@ pub(super) enum DialError {
     /// Nothing is listening, so the process is gone.
     Refused,
     Removed {
-        /// The peer's history was branched from this member's with `--force-new-cluster`.
-        by_force: bool,
+        /// The peer's history, if it was branched from this member's with `--force-new-cluster`.
+        by_force: Option<History>,
     },
     /// The peer belongs to another history and does not count this member as one of its own.
     Foreign,
@@ -88,7 +88,7 @@ impl From<io::Error> for DialError {
 impl From<RequestError> for DialError {
     fn from(error: RequestError) -> Self {
         match error {
-            RequestError::Removed => DialError::Removed { by_force: false },
+            RequestError::Removed => DialError::Removed { by_force: None },
             RequestError::NotKnown => DialError::Rejected(404, "error sender not found".to_owned()),
             RequestError::OtherCluster(id) => DialError::OtherCluster(id),
             RequestError::Status(status, text) => DialError::Rejected(status, text),
@@ -101,12 +101,10 @@ impl std::fmt::Display for DialError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Refused => f.write_str("connection refused"),
-            Self::Removed { by_force: true } => {
+            Self::Removed { by_force: Some(_) } => {
                 f.write_str("the peer was started with --force-new-cluster, which removed this member")
             }
-            Self::Removed { by_force: false } => {
-                f.write_str("the member has been permanently removed from the cluster")
-            }
+            Self::Removed { by_force: None } => f.write_str("the member has been permanently removed from the cluster"),
             Self::Foreign => f.write_str("the peer belongs to a different cluster history, or runs an older release"),
             Self::OtherCluster(_) => f.write_str(CLUSTER_ID_MISMATCH),
             Self::NotCetera => f.write_str("HTTP status 404: the peer is not a Cetera member"),
@@ -245,7 +243,7 @@ async fn rejection(
     let theirs = named.unwrap_or(History::LEGACY);
     match code {
         410 if history.accepts_removal_by(theirs) => {
-            DialError::Removed { by_force: history.conflict_with(theirs).is_some() }
+            DialError::Removed { by_force: history.conflict_with(theirs).map(|_| theirs) }
         }
         409 | 410 => DialError::Foreign,
         // Every release of Cetera names its cluster in every response.

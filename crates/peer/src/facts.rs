@@ -7,6 +7,9 @@ use cetera_node::event::Implementation;
 
 use super::kind::Kind;
 
+/// Any one of them leads to its leader.
+const STRANGERS_MAX: usize = 8;
+
 #[derive(Debug, Default)]
 pub(super) struct Facts {
     peers: BTreeMap<u64, Peer>,
@@ -20,6 +23,8 @@ pub(super) struct Facts {
     pub(super) let_go: bool,
     /// Why this member must not join the cluster.
     pub(super) refused: Option<String>,
+    /// The peer URLs of callers from the same cluster that this member did not list.
+    pub(super) strangers: BTreeMap<u64, Vec<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +43,13 @@ impl Facts {
         self.removed = true;
         self.removed_by.insert(peer);
         self.let_go |= self.removed_by.intersection(voters).count() > voters.len() / 2;
+    }
+
+    pub(super) fn called_by(&mut self, stranger: u64, urls: Vec<String>) {
+        if self.strangers.len() >= STRANGERS_MAX && !self.strangers.contains_key(&stranger) {
+            self.strangers.pop_first();
+        }
+        self.strangers.insert(stranger, urls);
     }
 
     /// Records the program that `peer` runs.

@@ -238,6 +238,11 @@ impl PeersHandle {
         lock(&self.0.facts).removed_by_force
     }
 
+    /// Returns the peer URLs of the callers from this member's cluster that it did not list.
+    pub fn stranger_urls(&self) -> Vec<String> {
+        lock(&self.0.facts).strangers.values().flatten().cloned().collect()
+    }
+
     /// Returns the reason, if any, why this member must not participate in its cluster.
     pub fn refused(&self) -> Option<String> {
         lock(&self.0.facts).refused.clone()

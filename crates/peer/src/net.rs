@@ -443,7 +443,10 @@ impl Net {
             DialError::Refused if !lock(&self.shared.0.facts).is_heard(peer) => self.node.send(Event::PeerGone(peer)),
             DialError::Foreign => self.node.send(Event::PeerForeign(peer)),
             DialError::Removed { by_force } => {
-                lock(&self.shared.0.facts).removed_by_force |= by_force;
+                if let Some(history) = by_force {
+                    self.node.send(Event::Dropped(*history));
+                    lock(&self.shared.0.facts).removed_by_force = true;
+                }
                 let me = self.options.member_id;
                 let roster = self.roster.borrow();
                 let others = roster.members.iter().filter(|member| member.id != me && !member.is_learner);
@@ -459,8 +462,10 @@ impl Net {
     }
 
     /// Adds an unknown caller as a remote, because it may have joined in an entry that is not applied here yet. A sole
-    /// member would have added the caller itself, so in that case the caller belongs to an earlier cluster.
+    /// member would have added the caller itself, so in that case the caller belongs to an earlier cluster, or this
+    /// member's data is an old copy.
     pub(super) fn learn(self: &Rc<Self>, id: u64, peer_urls: Vec<String>) {
+        lock(&self.shared.0.facts).called_by(id, peer_urls.iter().take(URLS_MAX).cloned().collect());
         if self.is_alone() {
             return;
         }
@@ -476,7 +481,7 @@ impl Net {
         departed.into_iter().for_each(|id| self.part(id));
     }
 
-    fn is_alone(&self) -> bool {
+    pub(super) fn is_alone(&self) -> bool {
         self.node.published().members.iter().map(|member| member.id).eq([self.options.member_id])
     }
 

@@ -473,6 +473,15 @@ pub struct HistoryStamp {
     /// 0 until a member is started with --force-new-cluster.
     #[prost(fixed64, tag = "7")]
     pub branch: u64,
+    /// The sender has had no leader since it started.
+    #[prost(bool, tag = "8")]
+    pub is_starting: bool,
+    /// The sender is starting, and its log lacks an entry that it knows to be committed.
+    #[prost(bool, tag = "9")]
+    pub is_behind: bool,
+    /// The sender, or a member that it works with, has found its log to continue the backup archive.
+    #[prost(bool, tag = "10")]
+    pub is_verified: bool,
 }
 /// The applied entries of one term.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -155,6 +155,8 @@ pub struct Group {
     /// Whether this member is barred from leading, and how many ticks it has been without a leader.
     barred: bool,
     leaderless: usize,
+    /// See [`Group::hold`].
+    is_held: bool,
     /// See [`Group::restart_stalled_replication`].
     unacknowledged: Unacknowledged,
     /// See [`Group::suspend_replication`].
@@ -225,6 +227,7 @@ impl Group {
             sent_commit: SentCommit::default(),
             barred: false,
             leaderless: 0,
+            is_held: false,
             unacknowledged: Unacknowledged::new(),
             responded: BTreeSet::new(),
             annotation: Bytes::new(),
@@ -460,7 +463,7 @@ impl Group {
             // the entries that the library scans for membership changes.
             eraftpb::MessageType::MsgTimeoutNow => {
                 let is_whole = self.raw.raft.raft_log.applied() >= self.dropped();
-                is_whole && !self.is_sole_voter() && !self.barred
+                is_whole && !self.is_sole_voter() && !self.barred && !self.is_held
             }
             _ => true,
         }

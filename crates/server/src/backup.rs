@@ -17,10 +17,11 @@ use std::time::{Duration, Instant};
 
 use cetera_archive::archiver::{Archiver, Options};
 use cetera_config::Config;
-use cetera_config::flags;
+use cetera_config::{flags, urls};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_rng::Rng;
+use cetera_state::member::Member;
 
 use self::source::NodeSource;
 pub(crate) use self::target::Target;
@@ -45,7 +46,20 @@ pub(crate) struct Backup {
     node: NodeHandle,
     interval: Duration,
     finished: Arc<AtomicBool>,
+    /// Set with `--backup-auto-restore`.
+    auto_restore: Option<Arc<AutoRestore>>,
 }
+
+/// The settings on which an automatic restore depends.
+struct AutoRestore {
+    can_decrypt: bool,
+    listed: Vec<Member>,
+}
+
+const NO_PRIVATE_KEY: &str = "It could not restore its backup automatically, because --backup-key-file has no private \
+                              key. Add the private key, or remove --backup-auto-restore.";
+const OUTDATED_LIST: &str = "It could not restore its backup automatically, because --initial-cluster omits most \
+                             voters. List every member.";
 
 impl Backup {
     pub(crate) fn start(
@@ -65,11 +79,21 @@ impl Backup {
             seed: Rng::new(clock::unix_ms() ^ (u64::from(std::process::id()) << 48)).next_u64(),
             ..Options::default()
         };
+        let auto_restore = config.flags.bool("backup-auto-restore").then(|| {
+            let map = urls::read_map(&config.initial_cluster).into_iter().flatten();
+            let listed = map.map(|(_, peer_urls)| Member { peer_urls, ..Member::default() }).collect();
+            Arc::new(AutoRestore { can_decrypt: cipher.as_ref().is_none_or(|it| it.can_decrypt()), listed })
+        });
         let source = NodeSource::new(running, machine, Duration::from_millis(config.request_timeout_ms()));
         let archiver = Arc::new(Archiver::new(Arc::new(source), store, cipher, options));
-        metrics::backup::set(archiver.status());
-        let backup =
-            Backup { archiver, node: running.handle.clone(), interval: settings.interval, finished: Arc::default() };
+        metrics::backup::set(archiver.status(), None);
+        let backup = Backup {
+            archiver,
+            node: running.handle.clone(),
+            interval: settings.interval,
+            finished: Arc::default(),
+            auto_restore,
+        };
         backup.spawn("cetera-marks", Backup::sample)?;
         backup.spawn("cetera-archive", Backup::sync)?;
         backup.spawn("cetera-bases", Backup::maintain)?;
@@ -116,6 +140,7 @@ impl Backup {
     fn sample(&self) {
         // The archiver itself reports when a failure begins and ends.
         let mut remind_at = Instant::now() + REMINDER_INTERVAL;
+        let mut obstacle = None;
         while self.is_running() {
             self.archiver.sample();
             self.log_notices();
@@ -127,8 +152,20 @@ impl Backup {
             if status.failure.is_none() || now >= remind_at {
                 remind_at = now + REMINDER_INTERVAL;
             }
-            metrics::backup::set(status);
+            let before = std::mem::replace(&mut obstacle, self.obstacle_to_auto_restore());
+            if let Some(reason) = obstacle.filter(|_| obstacle != before) {
+                log::warning!("--backup-auto-restore would fail on this member", "reason" = reason);
+            }
+            metrics::backup::set(status, obstacle);
             self.node.wait_for_end(POLL_INTERVAL);
+        }
+    }
+
+    fn obstacle_to_auto_restore(&self) -> Option<&'static str> {
+        let AutoRestore { can_decrypt, listed } = self.auto_restore.as_deref()?;
+        match can_decrypt {
+            true => restore::check_list(&self.node.published().members, listed).is_err().then_some(OUTDATED_LIST),
+            false => Some(NO_PRIVATE_KEY),
         }
     }
 

@@ -27,18 +27,20 @@ use cetera_node::auto::{Policy, check_identity};
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Report, Start};
 use cetera_node::snapshot::SnapshotReceiver;
+use cetera_node::standing::Patience;
 use cetera_peer::inquiry::Inquiry;
 use cetera_services::{LoginOptions, Logins, RequestIds};
 use cetera_state::EtcdFlags;
 use cetera_state::member::Member;
 use cetera_storage::datadir::DataDir;
 use cetera_storage::revlog::RevLogOptions;
-use cetera_storage::vfs::{Vfs, list_if_present, real::RealVfs};
+use cetera_storage::vfs::{PinnedVfs, RealVfs, Vfs, list_if_present};
 use cetera_storage::wal::{WalOptions, WalReader};
 pub use fast_forward::FastForward;
 pub use publish::publish;
 pub(crate) use root_password::RootPassword;
 
+use crate::auto::directory;
 use crate::node_thread::{self, NodeHandle, NodeShell, NodeThreads};
 use crate::peer::PeersHandle;
 use crate::proposer::Proposer;
@@ -64,12 +66,19 @@ pub struct Machine {
 impl Machine {
     /// Returns the real machine. Tests override the sizes through environment variables, so that files roll over often.
     pub fn own() -> Machine {
-        #[cfg(not(feature = "fault-hooks"))]
-        let vfs: Arc<dyn Vfs> = Arc::new(RealVfs);
+        Machine::with(RealVfs)
+    }
+
+    /// Returns the real machine, with a member's data directory pinned.
+    pub(crate) fn pinning(data_dir: &Path) -> Result<Machine, String> {
+        PinnedVfs::new(data_dir).map(Machine::with).map_err(|error| format!("{}: {error}", data_dir.display()))
+    }
+
+    fn with(vfs: impl Vfs) -> Machine {
         #[cfg(feature = "fault-hooks")]
-        let vfs: Arc<dyn Vfs> = Arc::new(crate::faults::FaultyVfs(RealVfs));
+        let vfs = crate::faults::FaultyVfs(vfs);
         Machine {
-            vfs,
+            vfs: Arc::new(vfs),
             cores: std::thread::available_parallelism().map_or(1, usize::from),
             wal_segment_bytes: test_override("CETERA_TEST_WAL_SEGMENT_BYTES")
                 .unwrap_or_else(|| WalOptions::default().segment_bytes),
@@ -158,6 +167,8 @@ pub(crate) fn start_with(
         log: RevLogOptions { segment_bytes: machine.log_segment_bytes },
         nospace_clear_below: config.nospace_alarm_clears.then(|| nospace_clear_below(config.quota_bytes)),
         unarchived: config.backup.is_some().then(unarchived_at_start),
+        patience: Patience::usual(config.election_ms, !config.listen_peer.is_empty(), config.backup.is_some()),
+        quota_bytes: config.quota_bytes,
         ..Start::default()
     };
     if let Some(entries) = test_override("CETERA_TEST_CATCH_UP_ENTRIES") {
@@ -169,7 +180,9 @@ pub(crate) fn start_with(
     let joins = config.join_existing && is_empty(&dir) && config.wal_dir.as_deref().is_none_or(is_empty);
     let joined = joins.then(|| first_start(config)).transpose()?;
     etcd::convert(config, vfs, &dir, &start)?;
-    wal_dir::settle(vfs, &dir, config.wal_dir.as_deref())?;
+    // An orphaned log stays untouched until this member is admitted, because its data volume may only be late.
+    let has_orphan = config.is_auto() && directory::orphaned_log(config, vfs.as_ref(), &dir)?.is_some();
+    wal_dir::settle(vfs, &dir, config.wal_dir.as_deref().filter(|_| !has_orphan))?;
     let text = |error: recovery::StartError| error.to_string();
     let (opened, remotes) = match recovery::reopen(vfs, &dir, start.clone()).map_err(text)? {
         Some(opened) => {
@@ -189,8 +202,12 @@ pub(crate) fn start_with(
                     config.force_new_cluster = false;
                     return start_with(&config, machine, peers, apply);
                 }
-                None => joined.map_or_else(|| first_start(config), Ok)?,
+                None if config.join_existing => joined.map_or_else(|| first_start(config), Ok)?,
+                None => layout::check_neighbors(vfs.as_ref(), &dir).and_then(|()| first_start(config))?,
             };
+            if has_orphan {
+                wal_dir::settle(vfs, &dir, config.wal_dir.as_deref())?;
+            }
             let start = Start {
                 initial_members: first.initial_members,
                 member_id: first.member_id,
@@ -212,6 +229,7 @@ pub(crate) fn start_with(
         "joins" = !remotes.is_empty(),
     );
     let mut node = opened.node;
+    node_thread::notices::log_stop(&node.published().history);
     let inquiry = Inquiry::of_newborn(&node, config.has_token());
     if inquiry.is_some() {
         found::compare(config, cluster_id);

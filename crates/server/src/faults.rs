@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 pub use cetera_net::faults::VARIABLE;
 use cetera_net::faults::faults;
-use cetera_storage::vfs::{File, Lock, Vfs};
+use cetera_storage::vfs::{File, Lock, Loss, Vfs};
 
 /// The interval at which a delayed operation rereads its delay, so that a test can end a hang.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -92,6 +92,14 @@ impl<V: Vfs> Vfs for FaultyVfs<V> {
 
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
         self.0.free_bytes(dir)
+    }
+
+    fn pin(&self, dir: &Path) -> io::Result<Option<Box<dyn Lock>>> {
+        self.0.pin(dir)
+    }
+
+    fn loss(&self) -> Option<Loss> {
+        self.0.loss()
     }
 }
 

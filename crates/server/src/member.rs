@@ -17,7 +17,8 @@ use cetera_config::Config;
 use cetera_log as log;
 use cetera_net::supervisor::Supervisor;
 use cetera_node::auto::Phase;
-use cetera_storage::vfs::Vfs;
+use cetera_storage::datadir;
+use cetera_storage::vfs::{Loss, RealVfs, Vfs};
 
 use self::place::Place;
 pub(crate) use self::place::Restart;
@@ -95,6 +96,8 @@ impl Member {
         supervisor: Option<&Supervisor>,
         restart: Option<Restart>,
     ) -> Result<Member, String> {
+        // The flag was meant for the directory of the first start.
+        config.force_new_cluster &= restart != Some(Restart::Reopen);
         let target = Target::open(&config)?;
         let root_password = RootPassword::read(&config)?;
         let client_tls = parts::client_tls(&config)?;
@@ -110,7 +113,7 @@ impl Member {
         let (running, lobby) = if config.is_auto() {
             let lobby = Lobby::for_clients(&clients, &overview, &config.access)?;
             let _metrics = Lobby::for_clients(&metrics_listeners, &overview, &config.access)?;
-            place::prepare_directory(&mut config, restart)?;
+            place::prepare_directory(&mut config, machine.vfs.as_ref(), restart)?;
             let application = Application {
                 config: &config,
                 vfs: &machine.vfs,
@@ -146,7 +149,7 @@ impl Member {
         };
         let verdicts =
             auto::monitor::start(&member.running.handle, &member.overview, bootstrap::own_urls(&member.config))?;
-        member.place = member.config.is_auto().then(|| Place::new(verdicts));
+        member.place = member.config.is_auto().then(|| Place::new(verdicts, Arc::clone(&machine.vfs)));
         // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
@@ -285,6 +288,16 @@ impl Member {
 
     /// Returns a restart that is due, or fails if this member must not participate.
     fn check_place(&mut self) -> Result<Option<Restart>, String> {
+        // The files that this process has open stay on their own volume, so a restart loses nothing.
+        if self.running.handle.published().directory_loss == Some(Loss::Covered)
+            && datadir::find_data(&RealVfs, &self.config.data_dir).is_ok_and(|found| found.is_some())
+        {
+            log::warning!(
+                "a volume with a member's data was mounted over the data directory; restarting on that volume",
+                "note" = "the writes since this process started remain in the directory below the mount"
+            );
+            return Ok(Some(Restart::Reopen));
+        }
         match (self.peers_handle.refused(), &mut self.place) {
             // The bootstrap check rejected a directory that has never been used.
             (Some(_), Some(_)) if self.overview.report().is_some_and(|own| own.phase() == Phase::Unstarted) => {
@@ -295,7 +308,9 @@ impl Member {
                  --initial-cluster-state=auto, mount the right volume, or an empty one to replace this member"
             )),
             (Some(reason), None) => Err(reason),
-            (None, Some(place)) => place.poll(&self.running.handle, &self.config),
+            (None, Some(place)) => {
+                place.poll(&self.running.handle, &self.config, self.peers_handle.is_removed_by_force())
+            }
             (None, None) => Ok(None),
         }
     }

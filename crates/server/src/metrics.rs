@@ -227,11 +227,11 @@ pub(crate) fn member_name(published: &Published, id: u64) -> &str {
     published.members.iter().find(|member| member.id == id).map_or("", |member| member.name.as_str())
 }
 
-pub(crate) fn is_backup_failing() -> bool {
+pub(crate) fn backup_problem() -> Option<&'static str> {
     #[cfg(feature = "backup")]
-    return backup::is_failing();
+    return backup::problem();
     #[cfg(not(feature = "backup"))]
-    false
+    None
 }
 
 pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: &MetricsConfig) -> String {

@@ -15,7 +15,7 @@
 mod handle;
 mod keepalive;
 mod log;
-mod notices;
+pub(crate) mod notices;
 mod pacer;
 mod process;
 mod work;

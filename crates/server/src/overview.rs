@@ -23,7 +23,6 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 const SLOW_LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 /// The timeout for one report.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
-const BACKUP_FAILING: &str = "Its backup is failing, and it keeps retrying. Its log names the cause.";
 
 #[derive(Default)]
 pub(crate) struct Overview {
@@ -33,6 +32,8 @@ pub(crate) struct Overview {
     source: Mutex<Source>,
     /// Set once, when the cluster can afford to lose another member.
     is_settled: AtomicBool,
+    /// Set while this member could not elect the next leader with a voter that the leader reaches.
+    pub(crate) is_cut_off: AtomicBool,
     status: Arc<tokio::sync::Mutex<Option<(Instant, String)>>>,
 }
 
@@ -71,7 +72,12 @@ impl Overview {
 
     /// Returns the URLs of the other listed processes and members.
     pub(crate) fn other_urls(&self, own: &Report) -> BTreeSet<String> {
-        let urls = own.members.iter().flat_map(|member| &member.peer_urls).chain(&self.listed);
+        // A sole member's data may predate the rest of its cluster, which it then knows only as callers.
+        let strangers = match self.source() {
+            Source::Node(node) if own.is_stopped => node.stranger_urls(),
+            _ => Vec::new(),
+        };
+        let urls = own.members.iter().flat_map(|member| &member.peer_urls).chain(&self.listed).chain(&strangers);
         urls.filter(|url| !own.peer_urls.contains(url)).cloned().collect()
     }
 
@@ -80,7 +86,7 @@ impl Overview {
         self.is_settled.load(Ordering::Relaxed) || self.settle(Err(Silence::Unreachable), 0)
     }
 
-    /// Applies [`is_safe_to_be_ready`]. A member that has passed never becomes unready because of another member.
+    /// Applies [`is_safe_to_be_ready`]. A member that has passed never becomes unready because another is down.
     pub(crate) fn settle(&self, leader: Result<&Report, Silence>, waited_ms: u64) -> bool {
         let Source::Node(node) = self.source() else { return true };
         let published = node.published();
@@ -111,9 +117,10 @@ impl Overview {
         receiver.await.unwrap_or_else(|_| status_json(None))
     }
 
-    fn current_status(&self) -> Option<Status> {
+    fn current_status(&self) -> Option<(Status, Report)> {
         let (survey, _) = survey(self.other_urls(&self.report()?), 1);
-        Some(Status::of(&self.report()?, &survey))
+        let own = self.report()?;
+        Some((Status::of(&own, &survey), own))
     }
 }
 
@@ -133,21 +140,25 @@ pub(crate) fn report_in(node: &NodeHandle, reply: Option<Reply>) -> Option<Repor
     for member in &mut report.members {
         member.is_disconnected = member.id != report.member_id && node.connected_since_ms(member.id).is_none();
     }
-    if report.problem.is_empty() && crate::metrics::is_backup_failing() {
-        BACKUP_FAILING.clone_into(&mut report.problem);
+    if let Some(problem) = crate::metrics::backup_problem().filter(|_| report.problem.is_empty()) {
+        problem.clone_into(&mut report.problem);
     }
+    report.is_forcing = node.is_forcing().load(Ordering::Relaxed);
     Some(*report)
 }
 
-fn status_json(status: Option<Status>) -> String {
+fn status_json(status: Option<(Status, Report)>) -> String {
     let summary = "The status is unknown, because this member is opening its data or is busy.".to_owned();
-    let status = status.unwrap_or(Status { summary, ..Status::default() });
+    let (status, own) = status.unwrap_or((Status { summary, ..Status::default() }, Report::default()));
+    // Members do not always agree on the origin, and have no ID until they first reach a leader.
+    let cluster = (own.history_id != 0).then(|| format!("{:x}-{:x}-{:x}", own.cluster_id, own.history_id, own.branch));
     let value = json!({
         "healthy": status.is_healthy,
         "quorum": status.has_quorum,
         "failures_tolerated": status.failures_tolerated,
         "summary": status.summary,
         "details": status.details,
+        "cluster": cluster,
     });
     value.to_string()
 }

@@ -19,7 +19,7 @@ use cetera_net::supervisor::Supervisor;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::bootstrap::Machine;
-use crate::member::{Member, MemberEvent};
+use crate::member::{Member, MemberEvent, Restart};
 
 const HELP_HINT: &str = "Run `cetera --help` for an overview, or `cetera --help-all` to list all flags.\n";
 
@@ -171,8 +171,13 @@ fn serve(config: Config) -> Result<(), String> {
     };
     let mut restart = None;
     let (mut member, signal) = loop {
-        let member =
-            Member::start_supervised(config.clone(), &Machine::own(), sender.clone(), Some(&supervisor), restart);
+        let machine = Machine::pinning(&config.data_dir)?;
+        let member = Member::start_supervised(config.clone(), &machine, sender.clone(), Some(&supervisor), restart);
+        if member.is_err() && config.is_auto() && machine.vfs.loss().is_some() {
+            log::warning!("the data directory was replaced during startup; starting again");
+            restart = Some(Restart::Reopen);
+            continue;
+        }
         // Not dropped at exit, so that the process does not wait for background work such as a checkpoint.
         let mut member = ManuallyDrop::new(member?);
         started.store(true, Ordering::Release);

@@ -102,8 +102,9 @@ pub(crate) fn log_removed(by_force: bool) {
         log::error!(
             "another member was started with --force-new-cluster and belongs to a different cluster history; this member \
              stops and keeps its data, which may be newer",
-            "remedy" = "if the flag was a mistake, stop that member, restart this one, and replace that member; otherwise \
-                        move this data directory aside and add this member to the new cluster"
+            "remedy" = "if the flag was a mistake, stop that member, and use --force-new-cluster on the dropped member \
+                        with the newest log; otherwise move this data directory aside and add this member to the new \
+                        cluster"
         );
     } else {
         log::warning!("data-dir used by this member must be removed");

@@ -19,7 +19,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use self::occupied::{find_data, is_wal_file};
+pub(crate) use self::occupied::{Need, need_of};
+pub use self::occupied::{find_data, find_neighbor, is_wal_file};
 use crate::vfs::{Lock, Vfs, list_if_present, replace_file};
 use crate::wal::SEGMENT_MAGIC;
 
@@ -108,7 +109,8 @@ fn io_error(path: &Path) -> impl FnOnce(io::Error) -> DataDirError + '_ {
 pub struct DataDir {
     member: PathBuf,
     _lock: Box<dyn Lock>,
-    wal_lock: Option<Box<dyn Lock>>,
+    /// The lock of the write-ahead log, and the pins of both directories.
+    held: Vec<Box<dyn Lock>>,
 }
 
 impl fmt::Debug for DataDir {
@@ -141,15 +143,19 @@ impl DataDir {
             vfs.sync_dir(path).map_err(io_error(path))?;
         }
         sync_ancestors(vfs.as_ref(), dir)?;
-        Ok(Self { member, _lock: lock, wal_lock: None })
+        Ok(Self { member, _lock: lock, held: Vec::new() })
     }
 
-    /// Also locks the directory of the write-ahead log, which several data directories may link to.
+    /// Also locks the directory of the write-ahead log, which several data directories may link to. Pins it
+    /// and `member`, because either may be a mount point.
     ///
     /// # Errors
     /// `WouldBlock` if another process holds that lock.
     pub fn lock_wal(&mut self, vfs: &dyn Vfs) -> io::Result<()> {
-        self.wal_lock = Some(vfs.lock(&self.wal_dir().join(LOCK_FILE))?);
+        for dir in [self.member.clone(), self.wal_dir()] {
+            self.held.extend(vfs.pin(&dir)?);
+        }
+        self.held.push(vfs.lock(&self.wal_dir().join(LOCK_FILE))?);
         Ok(())
     }
 

@@ -9,6 +9,7 @@ mod closer;
 mod direct;
 pub mod memory;
 mod overlay;
+mod pinned;
 pub mod real;
 #[cfg(target_os = "linux")]
 mod residency;
@@ -16,7 +17,7 @@ mod unreadable;
 
 use std::{io, path::Path, sync::Arc};
 
-pub use self::{memory::MemoryVfs, overlay::OverlayVfs, real::RealVfs};
+pub use self::{memory::MemoryVfs, overlay::OverlayVfs, pinned::PinnedVfs, real::RealVfs};
 
 /// A directory tree of files. All paths are absolute or relative to one root chosen by the caller.
 pub trait Vfs: Send + Sync + 'static {
@@ -54,6 +55,23 @@ pub trait Vfs: Send + Sync + 'static {
     fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// Makes paths below `dir` keep their present meaning until the result is dropped, if that is supported.
+    fn pin(&self, _dir: &Path) -> io::Result<Option<Box<dyn Lock>>> {
+        Ok(None)
+    }
+    /// Returns why a new process would not find the pinned files, if it would not.
+    fn loss(&self) -> Option<Loss> {
+        None
+    }
+}
+
+/// What has happened to the data directory of a running member.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Loss {
+    /// The directory is intact, but its path leads to another, as after a mount.
+    Covered,
+    /// The directory was moved or unmounted, or it or some of its files were deleted.
+    Missing,
 }
 
 /// Reads a small file whole. Returns `None` if it does not exist.

@@ -52,6 +52,11 @@ pub(crate) struct Backup {
     shortest_retention_ms: u64,
     /// Whether the members that start now stand in for etcd, which has no backup.
     pub(crate) runs_etcd: bool,
+    /// Whether members compare their logs with the archive. If not, they stand in for an older release, which can
+    /// leave the archive in states that the others must cope with.
+    pub(crate) stops_outdated: bool,
+    /// Whether the cluster must come to own the archive, because no other uses it.
+    pub(crate) expects_owner: bool,
     /// The most log that a member retains for the archive.
     pub(crate) log_bytes: u64,
     /// The shortest and longest one-way delay to the store.
@@ -98,6 +103,8 @@ impl Backup {
             jumps_per_mille: if is_varied { rng.pick(&[0, 300, 1_000]) } else { 0 },
             shortest_retention_ms: u64::MAX,
             runs_etcd: false,
+            stops_outdated: true,
+            expects_owner: false,
             log_bytes: rng.pick(&[0, 8 << 10, 1 << 30, 1 << 30]),
             delay_us: rng.pick(&[(100, 2_000), (1_000, 50_000), (1_000, 500_000)]),
             lasting,
@@ -187,6 +194,16 @@ impl Backup {
     pub(crate) fn set_healed(&mut self, is_healed: bool) {
         (self.is_healed, self.omits_objects) = (is_healed, false);
         self.store.set_faults(self.lasting);
+    }
+
+    /// Makes the store unreachable until it is healed.
+    pub(crate) fn begin_outage(&mut self) {
+        self.set_healed(true);
+        self.store.set_faults(Faults { outage: Some(StoreErrorKind::Unavailable), ..self.lasting });
+    }
+
+    pub(crate) fn delay_max_us(&self) -> u64 {
+        self.delay_us.1
     }
 
     pub(crate) fn delay_us(&mut self) -> u64 {

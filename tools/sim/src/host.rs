@@ -27,6 +27,7 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_node::Unarchived;
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Start};
+use cetera_node::standing::Patience;
 use cetera_raft::log::Keep;
 use cetera_state::lease::lease_ttl_min;
 use cetera_state::member::Member;
@@ -272,6 +273,11 @@ impl Host {
             wanted.unarchived =
                 backup.draw_flags(self.index).then_some(Unarchived { after: 0, max_bytes: backup.log_bytes });
             core.trace.say(core.now_us, &self.name(), || format!("BACKUP flags: {:?}", backup.flags[self.index]));
+        }
+        wanted.patience = Patience::usual(options.election_ms, true, wanted.unarchived.is_some());
+        if let Some(backup) = &core.backup {
+            // The simulated store can be far slower than a real one, and a timeout would excuse serving old data.
+            wanted.patience.archive_ms = wanted.patience.archive_ms.map(|ms| ms + 30 * backup.delay_max_us() / 1_000);
         }
         let opened = self.open(&vfs, wanted);
         let outcome = opened.as_ref().map(|it| it.as_ref().map(|it| it.report.clone())).map_err(ToString::to_string);
@@ -565,6 +571,7 @@ pub(crate) fn start_of(options: &Options, role: Role, member_id: u64, nonce: u64
         },
         laggard_log_bytes: options.laggard_log_bytes,
         nospace_clear_below: options.quota_bytes.map(|quota| nospace_clear_below(Some(quota))),
+        quota_bytes: options.quota_bytes,
         ..Start::default()
     }
 }

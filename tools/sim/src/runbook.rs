@@ -158,6 +158,10 @@ impl Runbook {
         let menu: Vec<_> = menu.flat_map(|&(name, weight, action)| (0..weight).map(move |_| (name, action))).collect();
         for _ in 0..self.rng.within(ACTIONS.0, ACTIONS.1) {
             let (name, action) = self.rng.pick(&menu);
+            let splits = ["mistake-", "second-", "cold-", "upgrade"].iter().any(|kind| name.starts_with(kind));
+            if has_backup && splits {
+                self.backup().stops_outdated = false;
+            }
             self.act(name, action)?;
         }
         self.act("final-restart", Self::finish)

@@ -8,7 +8,7 @@ use super::proof::Point;
 use super::timelines::intact;
 use crate::chunk::Chunk;
 use crate::layout::{self, BaseName, ChunkName};
-use crate::records::{self, Head, Manifest, Mark, Timeline};
+use crate::records::{self, Epoch, Head, Manifest, Mark, Timeline};
 use crate::status::{Failure, FailureCause};
 use crate::{Error, Store};
 
@@ -57,8 +57,13 @@ impl End {
 
     /// Returns the last archived index and revision, and the time in the head.
     pub(super) fn reach(&self) -> Mark {
-        let last = self.points.iter().map(|point| point.mark).max_by_key(|mark| mark.index).unwrap_or_default();
+        let (last, _) = self.last().unwrap_or_default();
         Mark { time_ms: self.head.as_ref().map_or(0, |head| head.mark.time_ms), ..last }
+    }
+
+    /// Returns the latest point and its epoch.
+    pub(super) fn last(&self) -> Option<(Mark, Option<Epoch>)> {
+        self.points.iter().max_by_key(|point| point.mark.index).map(|point| (point.mark, point.epoch))
     }
 
     pub(super) fn contradicts(&self, state: &StateExport) -> bool {

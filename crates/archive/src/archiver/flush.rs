@@ -6,9 +6,9 @@
 
 use cetera_node::Published;
 
-use super::Archiver;
 use super::end::End;
 use super::timelines::survey;
+use super::{Archiver, may_write};
 use crate::layout::ChunkName;
 use crate::records::Mark;
 use crate::status::Failure;
@@ -18,7 +18,10 @@ impl Archiver {
     /// Uploads the applied entries that the archive lacks. This needs no quorum, and never waits for [`Archiver::sync`].
     pub fn flush(&self) -> Result<(), Failure> {
         let published = self.observe();
-        if published.withholds_state() || !published.history.history.is_decided() || self.flush_as_leader(&published)? {
+        if published.history.awaits_archive && !published.withholds_state() && published.history.history.is_decided() {
+            return Err(Error::other("this member has not compared its log with the archive yet").into());
+        }
+        if !may_write(&published) || self.flush_as_leader(&published)? {
             return Ok(());
         }
         let Some(end) = self.end_to_flush(&published)? else { return Ok(()) };

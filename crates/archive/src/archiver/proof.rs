@@ -21,7 +21,7 @@ const ANCHOR_CHUNKS_MAX: usize = 16;
 #[derive(Copy, Clone, Debug)]
 pub(super) struct Point {
     pub(super) mark: Mark,
-    epoch: Option<Epoch>,
+    pub(super) epoch: Option<Epoch>,
     hash: Option<Hash>,
     /// The last archived epoch that has a request, in place of the lineage that older releases did not record.
     anchor: Option<Epoch>,

@@ -91,6 +91,7 @@ impl Archiver {
             ..Head::default()
         });
         shared.archived = mark.index;
+        let (encrypted, interval_ms) = (Some(self.cipher.is_some()), Some(self.options.interval_ms));
         shared.tenure = Some(Tenure {
             term,
             number,
@@ -99,7 +100,7 @@ impl Archiver {
             run: shared.rng.next_u64(),
             restorable_from: (summary.restorable && !end.has_gap).then_some(0),
             // The epoch is set along with the mark before the head is written.
-            head: Head { mark, epoch: None, chunk, encrypted: Some(self.cipher.is_some()), ..summary },
+            head: Head { mark, epoch: None, chunk, encrypted, interval_ms, ..summary },
             log_bytes: 0,
         });
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Archiver;
 use super::proof::Point;
+use super::scrub::Scrub;
 use super::shared::Tenure;
 use super::timelines::intact;
 use crate::catalog::{Base, Catalog};
@@ -28,6 +29,7 @@ pub(super) struct Checked {
     recent: u64,
     /// The last problem in the catalog that was logged.
     problem: Option<String>,
+    pub(super) scrub: Scrub,
 }
 
 /// The result of a full review.
@@ -87,7 +89,14 @@ impl Archiver {
                 Err(error) => return Err(error),
             }
         };
+        let damaged = checked.scrub.take_damaged(&mut catalog);
         self.summarize(tenure, &catalog, newest.as_ref().map(|(base, verified_ms)| (base.manifest.mark, *verified_ms)));
+        // Retention deletes them when they expire.
+        catalog.chunks.extend(damaged);
+        catalog.chunks.sort_unstable();
+        if let Some((base, _)) = &newest {
+            checked.scrub.follow(base, &catalog, tenure);
+        }
         Ok(Some(Review { catalog, newest: newest.map(|(base, _)| base) }))
     }
 

@@ -16,6 +16,8 @@ use crate::store::{StoreError, StoreErrorKind};
 
 /// Notices are rare, so this limit matters only if the caller never takes them.
 const NOTICES_MAX: usize = 64;
+/// The lag, beyond two intervals, at which the latest state no longer counts as restorable.
+const OVERDUE_MS: u64 = 30_000;
 
 /// The operations that fail and recover independently, in the order in which their failures are reported.
 #[derive(Copy, Clone, Debug)]
@@ -71,6 +73,8 @@ pub(super) struct Shared {
     pub(super) tenure: Option<Tenure>,
     /// The last term in which this member tried to archive.
     pub(super) attempted_term: u64,
+    /// The term and leader when this member last tried to tell its node about the archive.
+    pub(super) testified: Option<(u64, u64)>,
     pub(super) is_sync_requested: bool,
     /// When the timeline's record was found to be gone. The next timeline reports that as a gap.
     pub(super) lost_ms: Option<u64>,
@@ -95,6 +99,7 @@ impl Shared {
             archived: 0,
             tenure: None,
             attempted_term: 0,
+            testified: None,
             is_sync_requested: false,
             lost_ms: None,
             forked: 0,
@@ -179,7 +184,7 @@ impl Shared {
         self.notify(Notice { is_warning: true, message });
     }
 
-    pub(super) fn status(&self, published: &Published) -> Status {
+    pub(super) fn status(&self, published: &Published, interval_ms: u64) -> Status {
         let (lag_entries, lag_ms) = self.marks.lag(published.applied_index, self.clock);
         // The leader may know of a loss that it cannot record in the head.
         let is_broken = self.tenure.as_ref().is_some_and(|tenure| tenure.restorable_from.is_none());
@@ -192,6 +197,7 @@ impl Shared {
             failure: self.failures.iter().flatten().next().cloned(),
             errors: self.errors,
             uploaded_bytes: self.uploaded_bytes,
+            is_overdue: lag_ms > interval_ms.saturating_mul(2).saturating_add(OVERDUE_MS),
         }
     }
 

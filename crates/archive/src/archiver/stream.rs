@@ -10,7 +10,8 @@ use super::Archiver;
 use super::follow::Follower;
 use super::head::may_be_write_once;
 use super::marks::Sample;
-use super::shared::{Task, Tenure};
+use super::ownership::Ownership;
+use super::shared::Tenure;
 use super::timelines::Claims;
 use crate::Error;
 use crate::chunk::{self, Chunk, Header};
@@ -18,17 +19,12 @@ use crate::layout::ChunkName;
 use crate::records::{Epoch, Head, Hex, Mark};
 use crate::status::Failure;
 
-/// An idle leader rewrites the head every interval for this long, and from then on this often.
-const IDLE_MS: u64 = 60_000;
-
 /// The state that only [`Archiver::sync`] uses.
 #[derive(Default)]
 pub(super) struct Stream {
     pub(super) follower: Follower,
     claims: Claims,
-    /// The elapsed times at which the head last advanced, and was last written.
-    advanced_at: u64,
-    written_at: u64,
+    ownership: Ownership,
     /// The last term that this member led, and the elapsed time until which it waits for another member to upload the
     /// entries that it lacks.
     handover: (u64, u64),
@@ -39,9 +35,6 @@ pub(super) struct Stream {
 impl Archiver {
     /// Does the leader's part of [`Archiver::sync`].
     pub(super) fn lead(&self, stream: &mut Stream, term: u64) -> Result<bool, Failure> {
-        if self.is_idle(stream) {
-            return Ok(false);
-        }
         self.check_head(stream)?;
         let is_resuming = self.shared().tenure.is_none();
         let now = self.shared().clock.elapsed_ms;
@@ -51,6 +44,13 @@ impl Archiver {
         let may_wait = is_resuming && now < stream.handover.1 && !self.source.published().is_alone;
         if is_resuming {
             self.resume(&mut stream.claims, term, may_wait)?;
+            stream.ownership.review_at = 0;
+        }
+        let tenure = self.shared().tenure.clone();
+        if let Some(tenure) = tenure
+            && !self.review_ownership(&mut stream.ownership, &tenure)?
+        {
+            return Ok(false);
         }
         let published = self.observe();
         let Some(tenure) = self.shared().tenure.clone().filter(|it| it.holds(&published)) else { return Ok(false) };
@@ -83,18 +83,6 @@ impl Archiver {
             self.write_head(stream)?;
         }
         Ok(header.last < goal)
-    }
-
-    /// Returns whether a tenure has no entries to upload, and its head is recent enough.
-    fn is_idle(&self, stream: &Stream) -> bool {
-        let applied = self.source.published().applied_index;
-        let shared = self.shared();
-        let Some(tenure) = &shared.tenure else { return false };
-        let now = shared.clock.elapsed_ms;
-        let is_quiet = now >= stream.advanced_at + IDLE_MS && now < stream.written_at + IDLE_MS;
-        // After a failure, only a successful write shows that the store has recovered.
-        let is_current = shared.head.as_ref() == Some(&tenure.next_head()) && !shared.is_failing(Task::Log);
-        applied <= tenure.head.mark.index && is_current && is_quiet
     }
 
     /// Ends the tenure if another member has written the head. That is a deposed leader, whose log this one continues,
@@ -227,7 +215,8 @@ impl Archiver {
         self.write_head(stream)
     }
 
-    /// Rewrites the head of an idle cluster with the current time, so that a restore to a recent time succeeds.
+    /// Rewrites the head of an idle cluster with the current time, so that a restore to a recent time succeeds, and
+    /// other clusters can tell that this one is alive.
     fn refresh_head(&self, stream: &mut Stream, tenure: &Tenure) -> Result<(), Error> {
         let clock = self.shared().clock;
         if !self.source.confirm() {
@@ -255,10 +244,6 @@ impl Archiver {
         // A review may have left the timeline in the meantime.
         let Some(current) = shared.tenure.as_mut().filter(|current| current.id() == tenure.id()) else { return Ok(()) };
         current.file.numbered = current.file.numbered.max(file.numbered);
-        stream.written_at = shared.clock.elapsed_ms;
-        if shared.head.as_ref().is_none_or(|before| before.mark.index != head.mark.index) {
-            stream.advanced_at = stream.written_at;
-        }
         shared.uploaded_bytes += bytes;
         shared.set_head(Some(tenure.id()), Some(head));
         Ok(())

@@ -25,7 +25,7 @@ pub(super) struct Survey {
 }
 
 #[derive(Copy, Clone, Eq, PartialEq)]
-enum Relation {
+pub(super) enum Relation {
     /// The timeline has the member's history and cluster ID.
     Own,
     /// One of the two was branched from the other with `--force-new-cluster`.
@@ -55,15 +55,8 @@ pub(super) fn survey(store: &dyn Store, published: &Published) -> Result<Survey,
             let message = format!("{path} has format {}, which needs a newer release", timeline.format);
             return Err(Error::other(message).into());
         }
-        let is_same_cluster = timeline.cluster_id.0 == published.cluster_id;
-        may_join |= is_same_cluster;
-        // The texts may differ, because not every member knows the origin of a history that an older release began.
-        let theirs = History::parse(&timeline.history).filter(|_| is_same_cluster);
-        let relation = match theirs.map(|theirs| theirs.conflict_with(history)) {
-            Some(None) => Relation::Own,
-            Some(Some(Conflict::Branch)) => Relation::Branch,
-            _ => Relation::Unrelated,
-        };
+        may_join |= timeline.cluster_id.0 == published.cluster_id;
+        let relation = relation(&timeline, published);
         if survey.recent.len() < RECENT_MAX || relation == Relation::Own {
             survey.recent.push(((number, timeline), relation));
         }
@@ -71,6 +64,16 @@ pub(super) fn survey(store: &dyn Store, published: &Published) -> Result<Survey,
     match survey.recent.first().filter(|_| !may_join) {
         Some(((number, timeline), _)) => Err(refusal(store, *number, timeline.clone(), published.cluster_id)?),
         None => Ok(survey),
+    }
+}
+
+pub(super) fn relation(timeline: &Timeline, published: &Published) -> Relation {
+    // The texts may differ, because not every member knows the origin of a history that an older release began.
+    let theirs = History::parse(&timeline.history).filter(|_| timeline.cluster_id.0 == published.cluster_id);
+    match theirs.map(|theirs| theirs.conflict_with(published.history.history)) {
+        Some(None) => Relation::Own,
+        Some(Some(Conflict::Branch)) => Relation::Branch,
+        _ => Relation::Unrelated,
     }
 }
 
@@ -135,8 +138,10 @@ impl Archiver {
         // The newest timeline may belong to another cluster, which says nothing about this one's own.
         let related = survey.recent.iter().zip(&ends).find(|((_, relation), _)| *relation != Relation::Unrelated);
         ends.first().into_iter().chain(related.map(|(_, end)| end)).try_for_each(|end| self.check_encryption(end))?;
+        let mut distant = if survey.recent.len() < RECENT_MAX { Vec::new() } else { self.contenders()? };
+        distant.retain(|it| ends.iter().all(|end| end.timeline.id != it.timeline_id));
         let Some(state) = self.current_state().filter(|_| self.leads_in(term)) else { return Ok(None) };
-        let earlier = self.compare(&state, survey, &ends);
+        let earlier = [self.compare(&state, survey, &ends), distant].concat();
         let (published, index) = (self.source.published(), state.applied_index);
         let mut shared = self.shared();
         let mark = Mark { index, revision: state.view.revision(), time_ms: shared.clock.now_ms };

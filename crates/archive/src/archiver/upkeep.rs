@@ -17,6 +17,8 @@ use crate::{Error, layout, retention};
 const REVIEW_INTERVAL_MS: u64 = 10 * 60_000;
 /// A probe takes three requests.
 const PROBE_INTERVAL_MS: u64 = 15_000;
+/// A scrub lists the chunks after the newest base, which takes up to 18 requests for a day of backups.
+const SCRUB_INTERVAL_MS: u64 = 3 * PROBE_INTERVAL_MS;
 /// The delay after a failure doubles between these limits. The upper one bounds the recovery time after an outage.
 const BACKOFF_MIN_MS: u64 = 1_000;
 const BACKOFF_MAX_MS: u64 = 30_000;
@@ -34,6 +36,7 @@ pub(super) struct Upkeep {
     modified: (u64, u64),
     review_at: u64,
     probe_at: u64,
+    scrub_at: u64,
     review_backoff: Backoff,
     base_backoff: Backoff,
     unconfirmed: Option<Candidate>,
@@ -101,7 +104,12 @@ impl Archiver {
             if now < upkeep.probe_at {
                 return None;
             }
-            let result = self.probe(&mut upkeep.checked, &tenure, upkeep.newest.as_ref());
+            let mut result = self.probe(&mut upkeep.checked, &tenure, upkeep.newest.as_ref());
+            let is_due = now >= upkeep.scrub_at && tenure.restorable_from.is_some() && matches!(result, Ok(true));
+            if let Some(base) = upkeep.newest.as_ref().filter(|_| is_due) {
+                upkeep.scrub_at = now + SCRUB_INTERVAL_MS;
+                result = self.scrub(&mut upkeep.checked.scrub, &tenure, base);
+            }
             // During an outage, the error would only repeat that of the log.
             let result =
                 result.or_else(|error| if self.shared().is_failing(Task::Log) { Ok(true) } else { Err(error) });

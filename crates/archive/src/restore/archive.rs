@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::catalog::{self, Catalog};
 use crate::records::{self, Cause, FORMAT, Hex, Manifest, Mark, Timeline};
+use crate::succession::Succession;
 use crate::{Error, Store, layout};
 
 /// A listing is not atomic, so one that races with an upload or a cleanup can show a gap that never existed. It is
@@ -73,6 +74,16 @@ impl Archive {
             Error::other(format!("the archive has no timeline {number}; it has {}", numbers.join(", ")))
         })?;
         Ok(std::slice::from_ref(catalog))
+    }
+
+    /// Returns the timelines that a restore of the latest state chooses from: the owner, and those that may take over
+    /// from it. In an archive that only older releases have written, these are all timelines.
+    pub fn contenders(&self) -> Vec<&Catalog> {
+        if !self.catalogs.iter().any(|catalog| catalog.is_owner) {
+            return self.catalogs.iter().collect();
+        }
+        let claims: Vec<_> = self.catalogs.iter().map(Catalog::claim).collect();
+        Succession::of(&claims).contenders.into_iter().map(|at| &self.catalogs[at]).collect()
     }
 
     /// Returns the highest revision that any timeline is known to have reached.

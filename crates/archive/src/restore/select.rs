@@ -8,6 +8,7 @@ use super::timeline;
 use crate::Error;
 use crate::catalog::{Base, Catalog, Window};
 use crate::records::Mark;
+use crate::store::StoreErrorKind;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Target {
@@ -101,6 +102,9 @@ impl Plan<'_> {
     /// Explains that the target cannot be restored. `good` is the last sound point, and the damage is at `index`.
     pub(super) fn failure(&self, error: &Error, good: Option<Mark>, index: u64, reader: &Reader) -> Error {
         let Self { archive, catalog, window, target, .. } = self;
+        if matches!(error, Error::Store(error) if error.kind == StoreErrorKind::Unavailable) {
+            return Error::other(format!("cannot restore {target}: {error}; the archive may be intact, so try again"));
+        }
         let usable = || catalog.bases.iter().filter(|base| reader.has_key(&base.manifest.recipients));
         let earlier = catalog.windows().into_iter().rfind(|earlier| {
             earlier.to.index < window.from.index && usable().any(|base| base.name.index == earlier.from.index)

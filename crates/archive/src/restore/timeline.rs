@@ -9,9 +9,7 @@ use super::select::Target;
 use crate::Error;
 use crate::catalog::{Catalog, Window};
 use crate::records::{Cause, Earlier, Mark};
-
-/// The clocks of two clusters are assumed to differ by less than this.
-const SKEW_MS_MAX: u64 = 60_000;
+use crate::succession::SKEW_MS_MAX;
 
 pub(super) fn choose<'a>(
     archive: &'a Archive,
@@ -19,13 +17,17 @@ pub(super) fn choose<'a>(
     target: Target,
     observer: &dyn Observer,
 ) -> Result<&'a Catalog, Error> {
-    let allowed = archive.select(timeline)?;
+    let mut allowed: Vec<&Catalog> = archive.select(timeline)?.iter().collect();
+    if timeline.is_none() && target == Target::Latest {
+        allowed = archive.contenders();
+        warn_of_others(archive, &allowed, observer);
+    }
     let unreadable = || archive.unreadable.iter().filter(|_| timeline.is_none());
     for (_, error) in unreadable() {
         observer.warn(error.to_string());
     }
-    let Some(chosen) = allowed.iter().rfind(|it| contains(it, target)) else {
-        return Err(outside(archive, allowed, target, observer));
+    let Some(&chosen) = allowed.iter().rfind(|it| contains(it, target)) else {
+        return Err(outside(archive, &allowed, target, observer));
     };
     let number = chosen.number;
     let others = allowed.iter().rev().filter(|other| other.number != number);
@@ -34,7 +36,7 @@ pub(super) fn choose<'a>(
     let unread = unread.map(|(later, _)| format!("timeline {later} is newer, but it cannot be read"));
     if let Some(doubt) = unread.as_ref().or(rivals.first().map(|(_, doubt)| doubt)) {
         let is_rival = |it: &Catalog| rivals.iter().any(|(rival, _)| rival.number == it.number);
-        let candidates: Vec<_> = allowed.iter().filter(|it| contains(it, target) || is_rival(it)).collect();
+        let candidates: Vec<_> = allowed.iter().copied().filter(|it| contains(it, target) || is_rival(it)).collect();
         return Err(Error::other(format!("{doubt}; choose one:{}", choices(&candidates))));
     }
     let newer = || allowed.iter().filter(|later| later.number > number);
@@ -52,6 +54,19 @@ pub(super) fn choose<'a>(
         observer.warn(format!("timeline {} is newer, but {cause}", later.number));
     }
     Ok(chosen)
+}
+
+/// Names the timelines that do not own the archive, but have writes that its owner lacks.
+fn warn_of_others(archive: &Archive, contenders: &[&Catalog], observer: &dyn Observer) {
+    let Some(owner) = contenders.first() else { return };
+    let others = archive.catalogs.iter().filter(|it| contenders.iter().all(|known| known.number != it.number));
+    for other in others.filter(|it| contains(it, Target::Latest)) {
+        let number = other.number;
+        if number > owner.number || is_ahead(other, owner) || are_concurrent(other, owner) {
+            let remedy = format!("to restore it instead, use --timeline {number}");
+            observer.warn(format!("timeline {number} may have other writes, but does not own the archive; {remedy}"));
+        }
+    }
 }
 
 /// Returns the reason that the user could mean `other`, although `chosen` is the newest timeline with the target.
@@ -111,7 +126,7 @@ fn start(catalog: &Catalog) -> Mark {
 
 /// Returns what `newer` recorded about `older` when it began.
 fn recorded(older: &Catalog, newer: &Catalog) -> Option<Earlier> {
-    newer.timeline.start.as_ref()?.earlier.iter().find(|it| it.timeline_id == older.timeline.id).copied()
+    newer.claim().record_of(&older.claim())
 }
 
 /// Returns whether `older` was written after `newer` began. Clocks decide only if `newer` has no record of it.
@@ -150,7 +165,7 @@ fn choices(catalogs: &[&Catalog]) -> String {
 }
 
 /// Explains that no window of the `allowed` timelines contains the target.
-fn outside(archive: &Archive, allowed: &[Catalog], target: Target, observer: &dyn Observer) -> Error {
+fn outside(archive: &Archive, allowed: &[&Catalog], target: Target, observer: &dyn Observer) -> Error {
     for problem in allowed.iter().flat_map(|catalog| &catalog.problems) {
         observer.warn(problem.to_string());
     }
@@ -159,7 +174,7 @@ fn outside(archive: &Archive, allowed: &[Catalog], target: Target, observer: &dy
     let before = ends.filter(|(_, to)| target.offset(*to) < 0).max_by_key(|(_, to)| target.offset(*to));
     let starts = windows().map(|(number, window)| (number, window.from));
     let after = starts.filter(|(_, from)| target.offset(*from) > 0).min_by_key(|(_, from)| target.offset(*from));
-    let mut all_gaps = allowed.iter().flat_map(gaps);
+    let mut all_gaps = allowed.iter().copied().flat_map(gaps);
     let gap = all_gaps.rfind(|gap| target.is_lost_in(gap));
     // Only a wrong clock can date a restorable point before the base that leads to it.
     let in_window =

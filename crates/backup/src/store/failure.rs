@@ -17,6 +17,8 @@ const NOT_S3: &str = "check that the endpoint is an S3 API";
 pub(super) struct Failure {
     pub(super) kind: StoreErrorKind,
     pub(super) refusal: Option<Refusal>,
+    /// Whether the store responded that it is overloaded or has an internal problem.
+    pub(super) is_busy: bool,
     cause: String,
 }
 
@@ -37,11 +39,15 @@ pub(super) enum Refusal {
 
 impl Failure {
     pub(super) fn new(kind: StoreErrorKind, cause: impl Into<String>) -> Self {
-        Self { kind, refusal: None, cause: cause.into() }
+        Self { kind, refusal: None, is_busy: false, cause: cause.into() }
     }
 
     pub(super) fn unavailable(cause: impl Into<String>) -> Self {
         Self::new(Unavailable, cause)
+    }
+
+    pub(super) fn busy(self, is_busy: bool) -> Self {
+        Self { is_busy, ..self }
     }
 
     pub(super) fn with_kind(self, kind: StoreErrorKind) -> Self {
@@ -50,11 +56,11 @@ impl Failure {
 
     /// Marks the failure of a preparatory request, whose status says nothing about the object.
     pub(super) fn unrelated(self) -> Self {
-        Self::new(if self.kind == Denied { Denied } else { Unavailable }, self.cause)
+        Self::new(if self.kind == Denied { Denied } else { Unavailable }, self.cause).busy(self.is_busy)
     }
 
     pub(super) fn context(self, context: impl fmt::Display) -> Self {
-        Self::new(self.kind, format!("{context}: {}", self.cause))
+        Self::new(self.kind, format!("{context}: {}", self.cause)).busy(self.is_busy)
     }
 
     /// Names the operation and the object.
@@ -201,7 +207,7 @@ pub(super) fn describe_response(status: u16, body: &str) -> Failure {
         _ => refused(Refusal::Other, Unavailable, "the server rejected the request"),
     };
     let code = code.map(|code| format!(" {code}")).unwrap_or_default();
-    Failure { kind, refusal, cause: format!("{cause} (HTTP {status}{code})") }
+    Failure { kind, refusal, is_busy: false, cause: format!("{cause} (HTTP {status}{code})") }
 }
 
 /// Returns the error code in an XML body, if it looks like one, as `KMS.DisabledException` does and a key does not.

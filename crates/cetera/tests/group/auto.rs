@@ -1,9 +1,12 @@
 //! Tests `--initial-cluster-state=auto`, `status` and `member shrink` with real processes.
 
+#[cfg(feature = "backup")]
+mod archive;
 mod changes;
 mod mistakes;
 #[cfg(feature = "backup")]
 mod restore;
+mod volumes;
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -63,6 +66,10 @@ impl Site {
     fn wipe(&mut self, at: usize) {
         self.members[at] = None;
         std::fs::remove_dir_all(&self.places[at].data).expect("the data directory exists");
+    }
+
+    fn endpoints(&self) -> String {
+        self.places[..self.size].iter().map(|place| &*place.client).collect::<Vec<_>>().join(",")
     }
 
     fn member(&self, at: usize) -> &Member {

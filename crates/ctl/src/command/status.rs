@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use cetera_etcd::Tls;
 use cetera_proto::etcdserverpb::MemberListRequest;
+use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::MAINTENANCE;
@@ -22,6 +23,7 @@ Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint rep
 };
 
 const RETRY: Duration = Duration::from_millis(500);
+const NO_PAGE: &str = "HTTP status 404";
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     invocation.require_args(0, "status takes no arguments")?;
@@ -45,7 +47,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 async fn find(session: &Session) -> Result<Value, String> {
     let mut errors = Vec::new();
     let mut status = ask(session, &session.endpoints, &mut errors).await;
-    let lacks_page = errors.iter().any(|error| error.contains("HTTP status 404"));
+    let lacks_page = errors.iter().any(|error| error.contains(NO_PAGE));
     // During a migration, an etcd member can still name the Cetera members.
     if status.is_none()
         && lacks_page
@@ -62,22 +64,46 @@ async fn find(session: &Session) -> Result<Value, String> {
     status.ok_or_else(|| format!("no endpoint reported the cluster's status; {hint}\n  {}", errors.join("\n  ")))
 }
 
-/// Prefers a member that sees a quorum, because another may be on the wrong side of a partition.
+/// Asks all endpoints at once, and combines their answers.
 async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) -> Option<Value> {
-    let mut found = None;
-    for endpoint in endpoints {
+    let get = async |endpoint: &String| {
         let tls = session.config.tls.clone().or_else(|| endpoint.starts_with("https:").then(Tls::default));
         let tls = tls.map(|tls| tls.flag_prefix("--"));
         let page = http::get(endpoint, tls.as_ref(), "/cetera/status");
         let page = tokio::time::timeout(session.config.command_timeout, page).await.unwrap_or(Err("timed out".into()));
-        match page.map(|body| serde_json::from_slice::<Value>(&body).unwrap_or_default()) {
-            Ok(status) if status["quorum"] == true => return Some(status),
-            Ok(status) if status["summary"].is_string() => found = found.or(Some(status)),
-            Ok(_) => errors.push(format!("{endpoint}: the response is not a status")),
-            Err(error) => errors.push(format!("{endpoint}: {error}")),
-        }
+        let status = serde_json::from_slice::<Value>(&page.map_err(|error| error.to_string())?).unwrap_or_default();
+        if status["summary"].is_string() { Ok(status) } else { Err("the response is not a status".to_owned()) }
+    };
+    let responses: Vec<_> = endpoints.iter().zip(join_all(endpoints.iter().map(get)).await).collect();
+    errors.extend(responses.iter().filter_map(|(endpoint, it)| Some(format!("{endpoint}: {}", it.as_ref().err()?))));
+    combine(&responses)
+}
+
+/// Prefers a member that sees a quorum, because another may be on the wrong side of a partition. The result is healthy
+/// only if every endpoint says so of the same cluster.
+fn combine(responses: &[(&String, Result<Value, String>)]) -> Option<Value> {
+    let reports = responses.iter().filter_map(|(endpoint, response)| Some((endpoint, response.as_ref().ok()?)));
+    let (first, chosen) = reports.min_by_key(|(_, it)| (it["quorum"] != true, it["healthy"] == true))?;
+    let is_other =
+        |it: &Value| it["cluster"].is_string() && chosen["cluster"].is_string() && it["cluster"] != chosen["cluster"];
+    let objections = responses.iter().filter_map(|(endpoint, response)| match response {
+        Ok(other) if is_other(other) => Some(format!(
+            "{endpoint} and {first} belong to different clusters or histories. Correct --endpoints, or follow the \
+             recovery guide for a history conflict."
+        )),
+        Ok(other) if other["healthy"] == true || chosen["healthy"] != true => None,
+        Ok(other) => Some(format!("{endpoint} reports: {}", other["summary"].as_str().unwrap_or_default())),
+        // etcd members, older releases and proxies have no such page.
+        Err(error) if error.contains(NO_PAGE) || chosen["healthy"] != true => None,
+        Err(error) => Some(format!("{endpoint} did not report its status: {error}.")),
+    });
+    let (objections, mut status): (Vec<_>, _) = (objections.map(Value::from).collect(), chosen.clone());
+    if chosen["healthy"] == true && !objections.is_empty() {
+        status["healthy"] = false.into();
+        status["summary"] = format!("The endpoints do not agree. The cluster at {first} reports no problem.").into();
     }
-    found
+    status["details"].as_array_mut().into_iter().for_each(|details| details.extend(objections.iter().cloned()));
+    Some(status)
 }
 
 /// Members choose their names, so control characters are replaced.

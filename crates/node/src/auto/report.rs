@@ -53,6 +53,7 @@ pub struct Report {
     /// Whether this member leads, is in contact with a quorum, and would keep its member list after a power loss.
     #[prost(bool, tag = "13")]
     pub has_quorum: bool,
+    /// The last entry that is durable on this member's disk.
     #[prost(uint64, tag = "14")]
     pub last_term: u64,
     #[prost(uint64, tag = "15")]
@@ -66,6 +67,21 @@ pub struct Report {
     pub is_fenced: bool,
     #[prost(int64, tag = "22")]
     pub revision: i64,
+    /// The last entry that is known to be in the backup, or 0.
+    #[prost(uint64, tag = "23")]
+    pub archived_index: u64,
+    /// Whether it does not serve, because newer data is known to exist.
+    #[prost(bool, tag = "24")]
+    pub is_stopped: bool,
+    /// Whether it cannot continue under its member ID.
+    #[prost(bool, tag = "25")]
+    pub needs_replacement: bool,
+    /// Whether a restart would not find its data.
+    #[prost(bool, tag = "26")]
+    pub is_lost: bool,
+    /// Whether an operator has asked it to force a new cluster. The shell sets this.
+    #[prost(bool, tag = "27")]
+    pub is_forcing: bool,
 
     /// The cluster that an empty process asks to join, or 0.
     #[prost(fixed64, tag = "18")]
@@ -156,6 +172,16 @@ impl Report {
     /// Describes the revision. A member without a leader may have acknowledged writes that it has not applied.
     pub(super) fn position(&self) -> String {
         format!("revision {}{}", self.revision, if self.leader == 0 { " or later" } else { "" })
+    }
+
+    /// Returns whether a new cluster can be forced on this member.
+    pub(super) fn can_be_forced(&self) -> bool {
+        !self.is_fenced && !self.is_lost && self.member(self.member_id).is_some()
+    }
+
+    /// Orders the members of one history by how well they would continue it. Every member computes the same order.
+    pub(super) fn rank(&self) -> (u64, u64, bool, &str, u64) {
+        (self.last_term, self.last_index, self.problem.is_empty(), &self.name, self.member_id)
     }
 
     pub(super) fn label(&self) -> String {

@@ -3,6 +3,7 @@
 use cetera_state::EMPTY_ORIGIN;
 
 use super::report::{Listed, Phase, Report, Silence, Survey, overlap};
+use super::status::Status;
 
 /// A learner counts as removed on purpose if it had a leader within this many election timeouts.
 const CONTACT_ELECTIONS: u64 = 5;
@@ -45,12 +46,17 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
             let is_removed =
                 leader.removed.contains(&own.member_id) && own.history().accepts_removal_by(leader.history());
             let is_unknown = holds_nothing && leader.member(own.member_id).is_none();
-            if is_removed || is_unknown {
+            let is_dispensable = own.needs_replacement && has_quorum_without(own, leader, survey);
+            if is_dispensable || (is_removed || is_unknown) && (!own.is_stopped || own.needs_replacement) {
                 return Verdict::SetAside;
             }
         } else if leader.lists(urls) && holds_nothing {
             return Verdict::SetAside;
         }
+    }
+    // Such a member serves nothing, and stays up to explain why.
+    if own.is_stopped {
+        return Verdict::Stay;
     }
     let is_rival = |other: &Report| !other.shares_history(own) && other.lists(urls) && !supersedes(own, other);
     // The other cluster may be electing, especially if its leader was at this address.
@@ -68,6 +74,16 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
     }
 }
 
+/// Returns whether most voters follow `leader` with sound data, not counting `own`.
+fn has_quorum_without(own: &Report, leader: &Report, survey: &Survey) -> bool {
+    let is_sound = |voter: &&Listed| {
+        let report = survey.of(&voter.peer_urls).ok().filter(|it| it.member_id == voter.id && it.shares_history(own));
+        voter.id != own.member_id && report.is_some_and(|it| it.leader == leader.member_id && !it.needs_replacement)
+    };
+    let voters = leader.members.iter().filter(|it| !it.is_learner);
+    2 * voters.clone().filter(is_sound).count() > voters.count()
+}
+
 /// Returns whether most of the voters that `member` lists are running with data of its history.
 fn majority_responds(member: &Report, survey: &Survey) -> bool {
     let responds = |voter: &&Listed| {
@@ -82,6 +98,41 @@ fn majority_responds(member: &Report, survey: &Survey) -> bool {
 fn supersedes(own: &Report, other: &Report) -> bool {
     own.cluster_id == other.cluster_id && other.history().accepts_removal_by(own.history())
         || own.leader != 0 && own.lists(&other.peer_urls)
+}
+
+/// The response to the file `force-new-cluster`.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum ForceRequest {
+    Apply,
+    /// The members may yet elect a leader.
+    Wait,
+    /// Discard the request, for this reason.
+    Ignore(String),
+}
+
+impl ForceRequest {
+    /// Decides from a survey that began after `own` was asked. An operator may have asked on every host, and two forced
+    /// members would be two clusters.
+    pub fn of(own: &Report, survey: &Survey) -> ForceRequest {
+        let mut others = survey.reports().map(|(_, report)| report).filter(|it| it.member_id != own.member_id);
+        let continues = |other: &&Report| {
+            let has_dropped = other.cluster_id == own.cluster_id && own.history().accepts_removal_by(other.history());
+            other.leader != 0 && (other.shares_history(own) || has_dropped)
+        };
+        if own.leader != 0 || others.clone().any(|other| continues(&other)) {
+            return ForceRequest::Ignore("the cluster has a quorum".to_owned());
+        }
+        if own.is_lost {
+            return ForceRequest::Ignore("its data directory was lost".to_owned());
+        }
+        let is_better =
+            |it: &&Report| it.is_forcing && it.shares_history(own) && it.can_be_forced() && it.rank() > own.rank();
+        match others.find(is_better) {
+            Some(other) => ForceRequest::Ignore(format!("{} has the file too, and its log is no older", other.label())),
+            None if own.is_stopped || Status::is_majority_lost(own, survey) => ForceRequest::Apply,
+            None => ForceRequest::Wait,
+        }
+    }
 }
 
 /// Distinguishes the two kinds of removal. Rejoining would undo an operator's removal of a running member. A member that
@@ -131,4 +182,13 @@ pub fn is_safe_to_be_ready(
         Ok(_) | Err(Silence::Unsupported) if !is_auto => true,
         _ => waited_ms >= READY_GRACE_MS,
     }
+}
+
+/// Returns whether the follower `member_id` must stop being ready, because it could not form a quorum without the
+/// leader although the leader reaches enough voters. Of two members that cannot reach each other, only one is cut off.
+pub fn is_cut_off(member_id: u64, is_connected: impl Fn(u64) -> bool, leader: &Report) -> bool {
+    let voters = leader.members.iter().filter(|member| !member.is_learner);
+    let followers = voters.clone().filter(|voter| voter.id != leader.member_id && voter.is_active);
+    let (connected, missing): (Vec<_>, Vec<_>) = followers.partition(|it| it.id == member_id || is_connected(it.id));
+    leader.has_quorum && 2 * connected.len() <= voters.count() && missing.iter().any(|voter| voter.id < member_id)
 }

@@ -45,7 +45,8 @@ impl Status {
         let reports: Vec<&Report> = peers.chain([own]).collect();
         let voters = own.members.iter().filter(|member| !member.is_learner);
         let (present, absent): (Vec<_>, Vec<_>) = voters.partition(|voter| {
-            reports.iter().any(|it| it.member_id == voter.id)
+            reports.iter().any(|it| it.member_id == voter.id && !it.is_lost)
+                || is_only_connected(own, voter, survey) && voter.id != own.member_id
                 || survey.of(&voter.peer_urls) == Err(Silence::Unsupported)
         });
         own.member(own.member_id).is_some() && present.len() <= absent.len() && reports.iter().all(|it| it.leader == 0)
@@ -59,7 +60,8 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
     members.sort_by_key(Listed::label);
     for member in members.iter_mut().filter(|_| !view.has_quorum) {
         let is_other_program = survey.of(&member.peer_urls) == Err(Silence::Unsupported);
-        member.is_active = is_other_program || report_of(member).is_some_and(|report| report.leader != 0);
+        member.is_active = is_other_program
+            || report_of(member).map_or_else(|| is_only_connected(view, member, survey), |report| report.leader != 0);
         member.is_current = member.is_active;
     }
     let mut details: Vec<String> = view.alarms.iter().map(|alarm| describe_alarm(*alarm).to_owned()).collect();
@@ -68,6 +70,10 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
         // The process that now has a lost member's address is described below.
         if member.is_active || !reports.iter().filter(is_outsider).any(|it| it.peer_urls == member.peer_urls) {
             details.extend(describe_member(member, report_of(member).copied(), view.is_migrating));
+        }
+        if member.is_active && report_of(member).is_none() && survey.of(&member.peer_urls) == Err(Silence::Unreachable)
+        {
+            details.push(format!("{} {UNCHECKED}", member.label()));
         }
     }
     // Two followers that cannot reach each other count as one, because they cannot elect the next leader together.
@@ -124,6 +130,11 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
     Status { is_healthy, has_quorum: true, failures_tolerated, summary, details }
 }
 
+/// Returns whether `member` did not respond to the survey, although `view` has working connections with it.
+fn is_only_connected(view: &Report, member: &Listed, survey: &Survey) -> bool {
+    survey.of(&member.peer_urls).is_err() && view.member(member.id).is_some_and(|it| !it.is_disconnected)
+}
+
 fn describe_member(member: &Listed, report: Option<&Report>, is_migrating: bool) -> Option<String> {
     let (name, id) = (member.label(), member.id);
     Some(match report {
@@ -148,6 +159,7 @@ fn describe_outsider(report: &Report, view: &Report) -> String {
     let name = report.label();
     match report.phase() {
         Phase::Empty => describe_empty(report),
+        _ if report.is_stopped => format!("{name} needs attention. {}", report.problem),
         _ if report.shares_history(view) => format!("{name} is running, but is not a member of this cluster."),
         _ => describe_conflict(report, view),
     }
@@ -175,6 +187,12 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
         let summary = "The cluster is not available: no reachable member has data to serve.".to_owned();
         return Status { summary, details: reports.iter().map(describe).collect(), ..Status::default() };
     };
+    let impaired = holders.clone().filter(|report| !report.problem.is_empty());
+    let problems = impaired.map(|report| format!("{} needs attention. {}", report.label(), report.problem));
+    if holders.clone().any(|report| report.is_stopped) {
+        let summary = "The cluster is not available: members have outdated data, and do not serve it.".to_owned();
+        return Status { summary, details: problems.collect(), ..Status::default() };
+    }
     if !holders.clone().all(|report| report.shares_history(newest)) {
         let summary = "The cluster is not available: it has no leader.".to_owned();
         return Status { summary, details: vec![recovery_advice(holders)], ..Status::default() };
@@ -182,8 +200,10 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
     let voters: Vec<&Listed> = newest.members.iter().filter(|member| !member.is_learner).collect();
     let absence = |voter: &&Listed| {
         let problem = match survey.of(&voter.peer_urls) {
+            _ if holders.clone().any(|it| it.member_id == voter.id && it.is_lost) => "has lost its data directory",
             _ if reports.iter().any(|it| it.member_id == voter.id && it.shares_history(newest)) => return None,
             Err(Silence::Unsupported) => return None,
+            Err(_) if holders.clone().any(|it| is_only_connected(it, voter, survey)) => return None,
             Err(_) => "is down or unreachable",
             Ok(report) if report.phase() == Phase::Empty => "has lost its data, and cannot rejoin without a quorum",
             Ok(_) => "has data from a different cluster or member",
@@ -193,8 +213,7 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
     let mut details: Vec<String> = voters.iter().filter_map(absence).collect();
     details.sort();
     let (up, total) = (voters.len() - details.len(), voters.len());
-    let impaired = holders.clone().filter(|report| !report.problem.is_empty());
-    details.extend(impaired.map(|report| format!("{} needs attention. {}", report.label(), report.problem)));
+    details.extend(problems);
     let summary = if up > total / 2 || total == 0 {
         details.push("If that lasts, check the network between the members, and their disks.".to_owned());
         "The cluster is not available: it is electing a leader.".to_owned()
@@ -207,7 +226,7 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
 }
 
 fn newest<'a>(holders: impl Iterator<Item = &'a Report>) -> Option<&'a Report> {
-    holders.max_by_key(|report| (report.last_term, report.last_index))
+    holders.max_by_key(|report| report.rank())
 }
 
 /// Says how to recover from the loss of a quorum, given the members that have data.
@@ -217,8 +236,11 @@ pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> 
     if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
         return describe_conflict(holders[0], other);
     }
-    let is_usable = |report: &&Report| !report.is_fenced && report.member(report.member_id).is_some();
-    let recovery = match newest(holders.into_iter().filter(is_usable)) {
+    let archived = holders.iter().map(|report| report.archived_index).max().unwrap_or(0);
+    let recovery = match newest(holders.into_iter().filter(|report| report.can_be_forced())) {
+        Some(survivor) if survivor.last_index < archived => {
+            "restore the continuous backup, which is newer than the log of any reachable member".to_owned()
+        }
         Some(survivor) => format!(
             "continue from {}, which has the newest reachable log, unless a backup is newer: create the file \
              `force-new-cluster` in its data directory or, without `auto`, start it once with --force-new-cluster. \
@@ -238,6 +260,8 @@ fn describe_conflict(one: &Report, other: &Report) -> String {
     )
 }
 
+const UNCHECKED: &str = "is connected, but does not respond to a new connection, so its health is unknown. If that \
+    lasts, check the peer certificates, the network and DNS before you restart any member.";
 const MIGRATING: &str =
     "A migration from etcd is in progress, so members are not replaced automatically. See `cetera migrate status`.";
 
@@ -261,6 +285,11 @@ mod tests {
         let foreign = Report { history_id: 8, last_term: 9, ..member(2, 0) };
         let sole = Report { members: member(1, 1).members[..1].to_vec(), ..member(1, 1) };
         let alarmed = Report { alarms: vec![AlarmType::Nospace as i32], ..member(1, 1) };
+        let alone = |leader| {
+            let mut report = member(1, leader);
+            report.members[1..].iter_mut().for_each(|other| other.is_disconnected = true);
+            report
+        };
         let mut cut_off = member(2, 1);
         cut_off.members[2].is_disconnected = true;
         for (reports, has_quorum, text) in [
@@ -268,9 +297,12 @@ mod tests {
             (vec![member(1, 1), cut_off], true, "cannot survive the failure of a member"),
             (vec![alarmed], true, "The NOSPACE alarm"),
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
-            (vec![member(1, 2)], false, "needs 2 of its 3"),
-            (vec![member(1, 0)], false, "continue from m1"),
-            (vec![Report { is_fenced: true, ..member(1, 0) }], false, "restore a backup"),
+            (vec![alone(2)], false, "needs 2 of its 3"),
+            (vec![member(1, 2)], true, "check the peer certificates"),
+            (vec![Report { archived_index: 9, ..alone(0) }], false, "restore the continuous backup"),
+            (vec![Report { is_stopped: true, ..member(1, 0) }], false, "outdated data"),
+            (vec![alone(0)], false, "continue from m1"),
+            (vec![Report { is_fenced: true, ..alone(0) }], false, "restore a backup"),
             (vec![member(1, 0), foreign.clone()], false, "keep both"),
             (vec![foreign, sole], true, "keep both"),
         ] {

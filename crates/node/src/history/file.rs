@@ -1,4 +1,5 @@
-//! Reads and writes `member/history`: one line with the history and its CRC-32C, both in hex.
+//! Reads and writes `member/history`: one line with the history and its CRC-32C, both in hex. Also keeps
+//! `member/superseded`, which has a line with two histories and a cause, and then an explanation.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,8 +9,10 @@ use cetera_storage::crc::crc32c;
 use cetera_storage::vfs::{Vfs, read_file, remove_if_present, replace_file};
 
 use super::History;
+use crate::standing::{Cause, Stop};
 
 pub(crate) const NAME: &str = "history";
+const SUPERSEDED: &str = "superseded";
 
 pub(crate) struct HistoryFile {
     vfs: Arc<dyn Vfs>,
@@ -35,10 +38,42 @@ impl HistoryFile {
             .map_err(|error| self.named(&error))
     }
 
-    /// Removes the file durably, if it exists.
+    /// Returns the recorded supersession of `history`. One of an earlier history in this directory no longer applies.
+    pub(crate) fn read_stop(&self, history: History) -> io::Result<Option<Stop>> {
+        let path = self.member_dir.join(SUPERSEDED);
+        let read = read_file(self.vfs.as_ref(), &path);
+        let read = read.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?;
+        let Some(bytes) = read else { return Ok(None) };
+        let text = String::from_utf8_lossy(&bytes);
+        let (head, explanation) = text.trim_start_matches('\u{feff}').trim().split_once('\n').unwrap_or_default();
+        let mut words = head.split_whitespace();
+        let [older, newer] = [(); 2].map(|()| words.next().and_then(History::parse));
+        let cause = if words.next() == Some("outgrown") { Cause::Outgrown } else { Cause::Superseded };
+        Ok(match older.zip(newer) {
+            Some((older, _)) if older.conflict_with(history).is_some() => None,
+            Some((_, newer)) => Some(Stop { cause, newer, explanation: explanation.trim().to_owned() }),
+            None => {
+                let explanation = format!("Its data has been superseded, and member/{SUPERSEDED} is corrupt.");
+                Some(Stop { cause: Cause::Superseded, newer: history, explanation })
+            }
+        })
+    }
+
+    pub(crate) fn write_stop(&self, history: History, stop: &Stop) -> io::Result<()> {
+        let cause = if stop.cause == Cause::Outgrown { "outgrown" } else { "superseded" };
+        let text = format!("{history} {} {cause}\n{}\n", stop.newer, stop.explanation);
+        replace_file(self.vfs.as_ref(), &self.member_dir, SUPERSEDED, text.as_bytes())
+    }
+
+    pub(crate) fn remove_stop(&self) -> io::Result<()> {
+        remove_if_present(self.vfs.as_ref(), &self.member_dir.join(SUPERSEDED))?;
+        self.vfs.sync_dir(&self.member_dir)
+    }
+
+    /// Removes both files durably, if they exist.
     pub(crate) fn remove(&self) -> io::Result<()> {
         let removed = remove_if_present(self.vfs.as_ref(), &self.member_dir.join(NAME));
-        removed.and_then(|()| self.vfs.sync_dir(&self.member_dir)).map_err(|error| self.named(&error))
+        removed.and_then(|()| self.remove_stop()).map_err(|error| self.named(&error))
     }
 
     fn named(&self, error: &io::Error) -> io::Error {
@@ -67,6 +102,22 @@ mod tests {
     use cetera_storage::vfs::MemoryVfs;
 
     use super::*;
+
+    #[test]
+    fn a_supersession_applies_only_to_the_history_that_recorded_it() {
+        let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
+        vfs.create_dir_all(Path::new("/member")).unwrap();
+        let (file, own) =
+            (HistoryFile::new(vfs.clone(), Path::new("/member")), History { origin: 1, id: 7, branch: 0 });
+        let stop = Stop { cause: Cause::Outgrown, newer: History { branch: 9, ..own }, explanation: "Why.".to_owned() };
+        file.write_stop(own, &stop).unwrap();
+        assert_eq!(file.read_stop(own).unwrap(), Some(stop.clone()));
+        let forced = own.branched_past(Some(stop.newer), 0);
+        assert!(forced.branch > 9);
+        assert_eq!(file.read_stop(forced).unwrap(), None);
+        replace_file(vfs.as_ref(), Path::new("/member"), SUPERSEDED, b"\0\0").unwrap();
+        assert_eq!(file.read_stop(own).unwrap().unwrap().cause, Cause::Superseded);
+    }
 
     #[test]
     fn a_history_round_trips_and_corruption_is_reported() {

@@ -13,9 +13,11 @@ use prost::Message as _;
 
 use super::{Conflict, History, HistoryFile, HistoryStatus, REPLAYED_ORIGIN};
 use crate::limits;
+use crate::standing::Stop;
 
 /// Maximum number of tracked conflicts. Only senders that are not members can exceed it.
 const CONFLICTS_MAX: usize = 64;
+const RECORD_RETRY_MS: u64 = 1_000;
 
 /// What to do with a message from another member.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -31,6 +33,8 @@ pub(crate) struct Peers {
     file: HistoryFile,
     /// The history has changed since the file was written.
     unsaved: bool,
+    /// A supersession that is not in the directory yet, and the earliest time for the next attempt to write it.
+    unrecorded: Option<(Arc<Stop>, u64)>,
     /// Members of other histories, and when each conflict was last seen.
     conflicts: BTreeMap<u64, (Conflict, u64)>,
     /// Members that published their attributes in an entry that was not yet applied at startup.
@@ -59,6 +63,7 @@ impl Peers {
             history,
             file,
             unsaved: false,
+            unrecorded: None,
             conflicts: BTreeMap::new(),
             started,
             logged,
@@ -77,6 +82,10 @@ impl Peers {
         self.conflicts.contains_key(&member)
     }
 
+    pub(crate) fn conflict_of(&self, member: u64) -> Option<Conflict> {
+        self.conflicts.get(&member).map(|(conflict, _)| *conflict)
+    }
+
     /// Returns the stamp for a message to `member`.
     pub(crate) fn stamp(&self, member: u64, state: &State) -> HistoryStamp {
         // Only one of the two members can detect these, so it must tell the other.
@@ -90,6 +99,7 @@ impl Peers {
             receiver_started: self.started.contains(&member)
                 || state.membership().get(member).is_some_and(|it| !it.client_urls.is_empty()),
             receiver_rejected: one_sided,
+            ..HistoryStamp::default()
         }
     }
 
@@ -209,14 +219,32 @@ impl Peers {
         if std::mem::take(&mut self.unsaved) { self.file.write(self.history) } else { Ok(()) }
     }
 
+    /// Has the next review record a supersession in the data directory.
+    pub(crate) fn record(&mut self, stop: &Arc<Stop>) {
+        self.unrecorded = Some((Arc::clone(stop), 0));
+    }
+
     /// Forgets members that have gone silent and updates the published status. Returns whether the status changed.
     ///
     /// `is_stranded`: this member has had no leader for a while. `is_current`: it has a leader and has caught up with it.
-    pub(crate) fn review(&mut self, is_stranded: bool, is_current: bool, now_ms: u64) -> bool {
+    pub(crate) fn review(
+        &mut self,
+        (is_stranded, is_current): (bool, bool),
+        stop: Option<Arc<Stop>>,
+        awaits_archive: bool,
+        now_ms: u64,
+    ) -> bool {
+        // A full disk must not end the process, because the next one would not know of the supersession.
+        if let Some((stop, _)) = self.unrecorded.take_if(|(_, due_ms)| *due_ms <= now_ms)
+            && self.file.write_stop(self.history, &stop).is_err()
+        {
+            self.unrecorded = Some((stop, now_ms + RECORD_RETRY_MS));
+        }
         self.conflicts.retain(|_, (_, seen_ms)| now_ms < *seen_ms + limits::REPORT_STALE_MS);
         self.isolated = !is_current && (self.isolated || (is_stranded && !self.conflicts.is_empty()));
         let conflicts = self.conflicts.iter().map(|(member, (conflict, _))| (*member, *conflict)).collect();
-        let status = HistoryStatus { history: self.history, conflicts, isolated: self.isolated };
+        let isolated = self.isolated || stop.is_some();
+        let status = HistoryStatus { history: self.history, conflicts, isolated, stop, awaits_archive };
         let changed = *self.status != status;
         if changed {
             self.status = Arc::new(status);

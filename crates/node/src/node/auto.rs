@@ -10,6 +10,11 @@ use super::{Mode, Node};
 use crate::auto::admission::{Action, Admission};
 use crate::auto::{JoinReply, Listed, Phase, Policy, Report};
 use crate::history::History;
+use crate::nospace::db_bytes;
+use crate::standing::{Cause, Evidence, Standing};
+
+/// The quota counts as used up if a put of this size would be rejected.
+const SMALL_PUT_BYTES: u64 = 512;
 
 impl Node {
     /// Describes this member to the others.
@@ -25,6 +30,12 @@ impl Node {
         let Listed { name, peer_urls, .. } = members.iter().find(|it| it.id == id).cloned().unwrap_or_default();
         let History { origin, id: history_id, branch } = self.peers.history();
         let is_unstarted = self.group.term() == 1 && history_id == 0;
+        let (last_term, last_index) = match is_injected(Bug::AdviceCountsUnsynced) {
+            true => (self.group.last_term(), self.group.last_index()),
+            false => (self.group.durable_term(), self.group.durable_index()),
+        };
+        let is_outgrown = self.stop().is_some_and(|stop| stop.cause == Cause::Outgrown);
+        let archived = self.retention.unarchived.map_or(0, |unarchived| unarchived.after);
         let alarms: BTreeSet<i32> = self.state.alarms().iter().map(|alarm| alarm.alarm).collect();
         Report {
             phase: if is_unstarted { Phase::Unstarted } else { Phase::Member }.into(),
@@ -35,31 +46,68 @@ impl Node {
             origin,
             history_id,
             branch,
-            problem: self.problem().unwrap_or_default().to_owned(),
+            problem: self.problem(),
             members,
             removed: self.state.membership().removed().iter().copied().collect(),
-            leader: if self.confirmations.is_behind(self.now_ms) { 0 } else { self.leader() },
+            leader: if self.confirmations.is_behind(self.now_ms) || self.standing == Standing::Reverted {
+                0
+            } else {
+                self.leader()
+            },
             has_quorum: self.has_quorum(),
-            last_term: self.group.last_term(),
-            last_index: self.group.last_index(),
+            last_term,
+            last_index,
             alarms: alarms.into_iter().collect(),
             is_migrating: self.state.is_migrating(),
             is_fenced: self.health.is_fenced(),
             revision: self.state.revision(),
+            archived_index: self.with_evidence(Evidence::archived_index).max(archived),
+            is_stopped: self.stop().is_some(),
+            needs_replacement: is_outgrown || self.standing == Standing::Reverted || self.disks.loss.is_some(),
+            is_lost: self.disks.loss.is_some(),
             ..Report::default()
         }
     }
 
-    fn problem(&self) -> Option<&'static str> {
+    fn problem(&self) -> String {
+        if let Some(stop) = self.stop() {
+            return format!("{} {}", stop.explanation, stop.remedy());
+        }
         let is_fenced = self.health.is_fenced();
+        let is_corrupt = self.health.has_hit_corruption() || self.state.store().log().is_corrupt();
+        let is_over_quota = self.config.quota_bytes.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it);
         let problems = [
+            (
+                self.disks.loss.is_some(),
+                "Its data directory was deleted, moved or replaced, so it rejects writes. Unless other members have \
+                 the data, run `etcdctl snapshot save` against it before you stop it.",
+            ),
             (self.mode == Mode::Failed, "Its write-ahead log has failed. Check its disk, and restart it."),
+            (
+                self.standing == Standing::Reverted,
+                "Its data is an old copy. It replaces itself if the other members have a quorum.",
+            ),
             (is_fenced && self.state.is_migrating(), "Its data differs from the other members'. See its log."),
             (is_fenced, "Its data is corrupt or has diverged. The leader repairs it with a snapshot."),
+            (is_corrupt, "Some of its data is corrupt. See its log, and follow the recovery guide."),
             (self.peers.status().isolated, "Its data is from a different cluster history. Follow the recovery guide."),
+            (self.health.is_disputed(), "Its data differs from another member's. See its log."),
+            (
+                !self.health.memberships.disagreeing().is_empty(),
+                "It disagrees with another member about the membership. Follow the recovery guide.",
+            ),
+            (
+                self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),
+                "Its disk is nearly full, so it rejects writes. Free some space, or enlarge the volume.",
+            ),
+            (
+                is_over_quota && self.state.alarms().is_empty(),
+                "Its quota is used up, so it rejects writes. Delete keys and compact, or raise --quota-backend-bytes.",
+            ),
+            (self.disks.is_stalled, "Its disk hangs or is very slow, so it does not help a quorum. Check the disk."),
             (self.disks.is_slow(), "Its disk is slow. The cluster runs at the speed of its fastest majority."),
         ];
-        problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem))
+        problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem)).unwrap_or_default().to_owned()
     }
 
     fn has_quorum(&self) -> bool {

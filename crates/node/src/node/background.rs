@@ -161,7 +161,8 @@ impl Node {
                 effects.jobs.extend(more.map(|(log, next)| Job::Scrub(log, next)));
             }
             JobDone::Quarantined(_) => self.quarantine.saved(),
-            JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) | JobDone::Measured(_) => {}
+            JobDone::Measured(space) => self.lose_directory(space.loss, effects),
+            JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) => {}
             JobDone::CompactionHash(hash) => {
                 if self.compaction.hashed() {
                     self.state.store_mut().remember_hash(hash);

@@ -7,6 +7,7 @@ use crate::auto::Policy;
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
 use crate::retention::Unarchived;
+use crate::standing::Evidence;
 
 /// Settings that are fixed while a member runs.
 #[derive(Clone, Debug)]
@@ -35,6 +36,8 @@ pub struct NodeConfig {
     /// Whether a leader with a slow disk hands over to a member with a faster one.
     pub yields_on_stall: bool,
     pub joins: Policy,
+    /// The store size at which writes are rejected.
+    pub quota_bytes: Option<u64>,
 }
 
 impl NodeConfig {
@@ -65,6 +68,7 @@ pub(crate) struct Disk {
     /// The history that the data belongs to, and the file that records it.
     pub(crate) history: History,
     pub(crate) history_file: HistoryFile,
+    pub(crate) evidence: Evidence,
     /// Directory number of the revision log.
     pub(crate) log: u32,
     /// Whether the recovered state can be trusted.

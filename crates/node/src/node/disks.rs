@@ -5,7 +5,9 @@
 //! backlog has room. It therefore hands over, and never merely steps down: when all disks are slow, an election only
 //! adds an outage.
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_storage::revlog::WriteJob;
+use cetera_storage::vfs::Loss;
 
 use super::{Mode, Node};
 use crate::event::{Effects, Rejection, Reply, Ticket};
@@ -73,8 +75,12 @@ impl Node {
             let latency_ms = self.writes.latency_ms(now_ms).max(records_ms).max(loading_ms);
             self.disks.measured(latency_ms, tick_ms, election_ms);
             // Without writes, a slow sync would remain the latest.
-            let pause_ms = if self.disks.is_slow() { election_ms } else { 1 };
-            if latency_ms >= limits::SLOW_SYNC_MS && self.writes.idle_ms(now_ms) >= pause_ms {
+            let pause_ms = match (latency_ms >= limits::SLOW_SYNC_MS, self.disks.is_slow()) {
+                (true, true) => election_ms,
+                (true, false) => 1,
+                (false, _) => limits::DISK_PROBE_MS,
+            };
+            if self.writes.idle_ms(now_ms) >= pause_ms {
                 self.group.request_sync();
             }
             // A vote may queue behind another sync.
@@ -87,6 +93,34 @@ impl Node {
                 && self.contacts.is_recent(member, limits::REPORT_STALE_MS, now_ms)
         };
         self.dirty |= self.disks.review(self.config.member_id, is_running);
+        let is_stalled = self.is_disk_stalled();
+        self.dirty |= std::mem::replace(&mut self.disks.is_stalled, is_stalled) != is_stalled;
+    }
+
+    /// Returns whether writes would stall if they needed this member's disk instead of another voter's.
+    fn is_disk_stalled(&self) -> bool {
+        let own_ms = u64::from(self.disks.own().latency_ms);
+        if own_ms < limits::STALL_ELECTIONS * self.config.election_ms || is_injected(Bug::ReadyWithHungDisk) {
+            return false;
+        }
+        let mut others = self.state.conf_state().voters.into_iter().filter(|id| *id != self.config.member_id);
+        others.any(|voter| match self.disks.of(voter) {
+            Some(disk) => u64::from(disk.latency_ms) * limits::HANDOVER_FACTOR <= own_ms,
+            // etcd and older releases report nothing, but the cluster may commit without this disk.
+            None => self.group.committed() > self.group.durable_index() && own_ms >= self.config.request_timeout_ms(),
+        })
+    }
+
+    pub(crate) fn set_full(&mut self, is_full: bool) {
+        self.disks.is_full = is_full;
+    }
+
+    /// Stops acknowledging writes once they would not survive a restart. Reads and snapshots continue.
+    pub(super) fn lose_directory(&mut self, loss: Option<Loss>, effects: &mut Effects) {
+        if loss.is_some() && self.disks.loss.is_none() {
+            self.disks.loss = loss;
+            self.halt(Mode::Failed, effects);
+        }
     }
 
     /// Returns how long a voter probably takes to sync a vote for this member.

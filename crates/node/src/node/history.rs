@@ -6,8 +6,9 @@ use cetera_proto::raftpb::MessageType;
 
 use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal};
-use crate::history::Admission;
+use crate::history::{Admission, History};
 use crate::limits;
+use crate::standing::Standing;
 
 /// Returns whether only a leader or a candidate sends such a message.
 pub(super) fn claims_leadership(body: Option<&Body>) -> bool {
@@ -29,6 +30,11 @@ impl Node {
             self.annotate_entries();
             self.dirty = true;
         }
+        match stamp {
+            Some(stamp) if admission == Admission::Ignore => self.note_conflict(from, History::of(Some(stamp))),
+            Some(stamp) if self.state.membership().get(from).is_some() => self.evidence.heard(from, stamp),
+            _ => {}
+        }
         admission == Admission::Accept
     }
 
@@ -46,13 +52,19 @@ impl Node {
     }
 
     fn message(&self, to: u64, body: Option<Body>) -> PeerMessage {
-        let (history, disk) = (Some(self.peers.stamp(to, &self.state)), Some(self.disks.own()));
-        PeerMessage { from: self.config.member_id, to, body, history, disk }
+        let is_starting = !self.evidence.has_started;
+        let stamp = HistoryStamp {
+            is_starting,
+            is_behind: is_starting && matches!(self.standing, Standing::Behind | Standing::Stopped(_)),
+            is_verified: self.evidence.is_verified,
+            ..self.peers.stamp(to, &self.state)
+        };
+        PeerMessage { from: self.config.member_id, to, body, history: Some(stamp), disk: Some(self.disks.own()) }
     }
 
-    /// An initial member without an ID greets the others on every tick, so that conflicts surface before the first election.
-    pub(super) fn greet_initial_members(&self, effects: &mut Effects) {
-        if !self.peers.history().is_decided() {
+    /// A starting member greets the others on every tick, so that conflicts and newer logs surface before an election.
+    pub(super) fn greet_while_starting(&self, effects: &mut Effects) {
+        if !self.peers.history().is_decided() || !self.evidence.has_started && self.evidence.patience.voters_ms > 0 {
             for member in self.state.members().iter().filter(|member| member.id != self.config.member_id) {
                 self.greet(member.id, effects);
             }
@@ -96,7 +108,8 @@ impl Node {
         let has_published =
             || self.state.membership().get(self.config.member_id).is_some_and(|own| !own.client_urls.is_empty());
         let is_current = self.leader() != 0 && self.state.applied_term() == self.group.term() && has_published();
-        self.dirty |= self.peers.review(is_stranded, is_current, self.now_ms);
+        let (stop, awaits_archive) = (self.stop().cloned(), self.evidence.awaits_archive());
+        self.dirty |= self.peers.review((is_stranded, is_current), stop, awaits_archive, self.now_ms);
         Ok(())
     }
 }

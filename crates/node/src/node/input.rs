@@ -81,18 +81,18 @@ impl Node {
                 self.reply_to_changes(effects);
                 self.log_advanced(effects);
             }
-            Event::LogFailed if self.mode == Mode::Stopped => {}
-            Event::LogFailed => {
-                self.mode = Mode::Failed;
-                self.dirty = true;
-                self.proposals.reject_proposed(Rejection::Timeout, &mut effects.replies);
-                self.proposals.reject_held(Rejection::Stopped, &mut effects.replies);
-                self.transfers.reject(Rejection::Stopped, &mut effects.replies);
-                if self.is_cut_off() {
-                    self.demote_lessor(effects);
-                    self.leases.reject_forwarded(Rejection::NoLeader, &mut effects.replies);
-                    self.reject_waiting(u64::MAX, Rejection::NoLeader, effects);
-                }
+            Event::LogFailed => self.halt(Mode::Failed, effects),
+            Event::Dropped(history) => {
+                self.evidence.dropped_by = Some(history);
+                self.settle_standing(effects);
+            }
+            Event::Stranger(history) => {
+                self.note_stranger(history);
+                self.settle_standing(effects);
+            }
+            Event::Archive(evidence) => {
+                self.evidence.archive = Some(*evidence);
+                self.settle_standing(effects);
             }
             Event::Job(done) => self.job_done(done, effects)?,
             Event::Migration(event) => self.on_migration_event(event, effects),
@@ -113,6 +113,23 @@ impl Node {
             }
         }
         Ok(())
+    }
+
+    /// Stops acknowledging entries and voting, for the rest of this process.
+    pub(super) fn halt(&mut self, mode: Mode, effects: &mut Effects) {
+        self.dirty = true;
+        if matches!(self.mode, Mode::Stopped | Mode::Superseded) {
+            return;
+        }
+        self.mode = mode;
+        self.proposals.reject_proposed(Rejection::Timeout, &mut effects.replies);
+        self.proposals.reject_held(Rejection::Stopped, &mut effects.replies);
+        self.transfers.reject(Rejection::Stopped, &mut effects.replies);
+        if self.is_cut_off() {
+            self.demote_lessor(effects);
+            self.leases.reject_forwarded(Rejection::NoLeader, &mut effects.replies);
+            self.reject_waiting(u64::MAX, Rejection::NoLeader, effects);
+        }
     }
 
     fn export(&mut self) -> Reply {
@@ -147,6 +164,9 @@ impl Node {
         }
         if let Some(Body::StateReport(StateReport { membership: Some(theirs), .. })) = &body {
             self.health.memberships.compare(from, *theirs, &self.state, self.now_ms);
+        }
+        if matches!(&body, Some(Body::Raft(message)) if !self.heeds(message, effects)) {
+            return;
         }
         match body {
             // A new snapshot must arrive with its files. A stale one goes to the group, which responds to the sender.
@@ -214,6 +234,7 @@ impl Node {
             self.writes.exclude(now_ms - self.now_ms);
         }
         self.now_ms = now_ms;
+        self.started_ms.get_or_insert(now_ms);
         let elapsed_ms = self.clock.since_tick(now_ms);
         if elapsed_ms >= self.config.election_ms {
             self.leases.hold(now_ms + 2 * self.config.tick_ms);
@@ -234,7 +255,7 @@ impl Node {
             if self.mode == Mode::Running {
                 self.fence_if_disputed(effects);
                 self.group.tick();
-                self.greet_initial_members(effects);
+                self.greet_while_starting(effects);
             }
             // If the leader has failed, this sync should end before the election needs the disk.
             if self.writes.idle_ms(now_ms) > self.config.election_ms / 2 {

@@ -38,6 +38,8 @@ impl Node {
             divergences: self.divergences,
             confirmed_index: self.confirmed_index(),
             disputed: self.health.is_disputed(),
+            directory_loss: self.disks.loss,
+            disk_stalled: self.disks.is_stalled,
             ..published
         });
         effects.publish = Some(self.published.clone());
@@ -116,6 +118,8 @@ pub(super) fn published_state(
             .filter(|downgrade| downgrade.enabled)
             .map(|downgrade| downgrade.target_version.as_str().into()),
         log_failed: mode == Mode::Failed,
+        directory_loss: None,
+        disk_stalled: false,
         db_bytes: db_bytes(state),
         view,
     })

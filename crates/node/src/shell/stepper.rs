@@ -13,6 +13,9 @@ use crate::job::{Job, JobDone};
 use crate::node::Node;
 use crate::tally::Tally;
 
+/// A log without room for this much counts as full.
+const SMALL_WRITE_BYTES: u64 = 8 << 10;
+
 #[derive(Copy, Clone, Debug)]
 pub struct Options {
     pub tick: Duration,
@@ -180,6 +183,7 @@ impl Stepper {
             self.is_measuring = false;
             // Start reclaiming space well before writes are rejected, because a new segment takes much of it at once.
             self.node.set_disk_space(space.wal_spare(reserve), space.is_low(reserve + self.options.reserve_bytes));
+            self.node.set_full(low || !env.has_log_space(SMALL_WRITE_BYTES));
             if std::mem::replace(&mut self.disk_low, low) != low {
                 env.disk_low(low, reserve);
             }

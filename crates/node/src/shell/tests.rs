@@ -220,7 +220,7 @@ fn a_proposal_is_rejected_without_side_effects_if_the_log_is_full() {
 fn space_is_reclaimed_one_reserve_before_writes_are_rejected() {
     for (free, expected) in [(2_100, (false, false)), (2_099, (true, false)), (1_099, (true, true))] {
         let (mut stepper, mut env) = member(1);
-        let space = DiskSpace { free: Some(free), wal_free: None, checkpoint: 100 };
+        let space = DiskSpace { free: Some(free), wal_free: None, checkpoint: 100, loss: None };
         env.inbox.send(Event::Job(JobDone::Measured(space)));
         stepper.turns(&mut env).expect("turns");
         let reclaims = stepper.node().state().store().log().is_low_on_space();

@@ -16,6 +16,9 @@ const STAMP: HistoryStamp = HistoryStamp {
     applied_index: 0,
     receiver_started: false,
     receiver_rejected: false,
+    is_starting: false,
+    is_behind: false,
+    is_verified: false,
 };
 
 /// Returns three migrating members, the leader and a follower.

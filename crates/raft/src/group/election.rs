@@ -63,6 +63,11 @@ impl Group {
         self.barred = barred;
     }
 
+    /// Sets whether this member must not campaign, however long it has no leader.
+    pub fn hold(&mut self, is_held: bool) {
+        self.is_held = is_held;
+    }
+
     /// Sets the ticks that a candidate allows the voters for syncing their votes, in addition to the election timeout.
     pub fn set_vote_ticks(&mut self, ticks: usize) {
         self.vote_ticks = ticks;
@@ -79,14 +84,14 @@ impl Group {
         waits
     }
 
-    /// Returns whether this member is not barred and all of its log is durable.
+    /// Returns whether this member is neither barred nor held, and all of its log is durable.
     ///
     /// A sole voter wins its election within one call, and the library then asserts that its log is durable. Other
     /// members send vote requests only after an fsync anyway, so waiting costs them nothing.
     pub(super) fn may_campaign(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let barred = self.barred && self.leaderless <= BARRED_ELECTIONS * self.config.election_ticks;
-        !barred && log.last_index() == log.persisted && self.issued == self.persisted
+        !barred && !self.is_held && log.last_index() == log.persisted && self.issued == self.persisted
     }
 
     /// Passes a message to the library, but keeps the election timer running after a rejected vote request.

@@ -21,6 +21,11 @@ impl Group {
         self.raw.raft.raft_log.persisted
     }
 
+    /// Returns the term of the entry at [`Group::durable_index`], or 0 while a snapshot replaces it.
+    pub fn durable_term(&self) -> u64 {
+        self.raw.raft.raft_log.term(self.durable_index()).unwrap_or(0)
+    }
+
     /// Makes the next ready sync the log even if nothing has changed, so that the caller can measure the disk.
     pub fn request_sync(&mut self) {
         // During an election, it would delay campaigns and votes.

@@ -50,15 +50,17 @@ impl Application<'_> {
         let map = urls::read_map(&self.config.initial_cluster);
         let map = map.map_err(|error| format!("error setting up initial cluster: {error}"))?;
         let Founding { members, member_id, cluster_id } = found::founding(self.config, &map, &mut urls::resolver())?;
-        let _lock = recovery::discard_unfinished(self.vfs, dir).map_err(|error| error.to_string())?;
-        directory::clear_force_request(dir)?;
+        let lock = recovery::discard_unfinished(self.vfs, dir).map_err(|error| error.to_string())?;
+        let vfs = self.vfs.as_ref();
+        directory::clear_force_request(vfs, dir)?;
+        let orphan = directory::orphaned_log(self.config, vfs, dir)?;
         let plan = Plan {
             own: members.iter().find(|member| member.id == member_id).cloned().expect("the list has this member"),
             members: members.clone(),
             cluster_id,
             token: start.joins.token,
             may_bootstrap: self.config.flags.bool("initial-cluster-bootstrap"),
-            was_removed: directory::has_removed_member(dir)?,
+            was_removed: orphan.is_some() || directory::has_removed_member(self.config, vfs, dir)?,
             election_ms: self.config.election_ms,
         };
         let mut applicant = Applicant::new(plan, start.nonce, clock::now_ms());
@@ -68,10 +70,14 @@ impl Application<'_> {
             self.idle(applicant.report());
         }
         let start = Start { initial_members: members, member_id, cluster_id, ..start.clone() };
-        let joined = self.apply(&mut applicant, &calls, dir, &start);
+        let joined = self.apply(&mut applicant, &calls, dir, &start)?;
         // No peer may take this process for empty once it has a log.
         drop(lobby);
         self.overview.set(Source::Opening);
+        self.check_directory()?;
+        orphan.map_or(Ok(()), |wal| directory::set_log_aside(&wal))?;
+        // The pins of the empty directories end here, because a restored member replaces them.
+        drop(lock);
         let first = match joined {
             Some(Joined { member_id, cluster_id, others }) => {
                 log::info!("joining the cluster as a learner", "cluster-id" = log::Hex(cluster_id));
@@ -83,12 +89,17 @@ impl Application<'_> {
             }
             None => {
                 log::warning!("every member is empty; starting from the restored backup");
-                directory::install_staged(dir)?;
+                directory::install_staged(vfs, dir)?;
                 None
             }
         };
-        directory::clear_staging(dir)?;
+        directory::clear_staging(vfs, dir)?;
         Ok(first)
+    }
+
+    /// Fails if the path no longer leads to the empty directory, because its volume may have arrived.
+    fn check_directory(&self) -> Result<(), String> {
+        self.vfs.loss().map_or(Ok(()), |_| Err("the data directory was replaced".to_owned()))
     }
 
     /// Returns `None` for a bootstrap.
@@ -98,21 +109,22 @@ impl Application<'_> {
         calls: &mpsc::Receiver<Vec<String>>,
         dir: &Path,
         start: &Start,
-    ) -> Option<Joined> {
+    ) -> Result<Option<Joined>, String> {
         let (mut round, mut wait) = (0, Wait::new(String::new()));
         loop {
             round += 1;
             let (survey, errors) = overview::survey(applicant.urls(), round);
             calls.try_iter().for_each(|urls| applicant.called_by(&urls, clock::now_ms()));
+            self.check_directory()?;
             let step = applicant.decide(&survey, clock::now_ms());
             self.publish(applicant.report());
             match step {
                 Step::Wait => {}
-                Step::Bootstrap => return None,
+                Step::Bootstrap => return Ok(None),
                 Step::Prepare => applicant.prepared(self.prepare(dir, start), clock::now_ms()),
                 Step::Join(leader) => {
                     if let Some(joined) = join(applicant, &leader) {
-                        return Some(joined);
+                        return Ok(Some(joined));
                     }
                 }
             }
@@ -123,10 +135,17 @@ impl Application<'_> {
 
     /// Returns the origin of the state to bootstrap from.
     fn prepare(&self, dir: &Path, start: &Start) -> Result<u64, String> {
-        if let Some(path) = directory::nested_member(dir) {
-            log::error!("found another data directory inside --data-dir", "path" = log::Shown(path.display()));
-            return Err("It will not start a new cluster, because its data directory contains another one. Correct \
-                        --data-dir, or move that directory away."
+        if let Some(path) = directory::neighbor(self.vfs.as_ref(), dir) {
+            log::error!(
+                if path.starts_with(dir) {
+                    "found another data directory inside --data-dir"
+                } else {
+                    "--data-dir is inside another data directory"
+                },
+                "path" = log::Shown(path.display())
+            );
+            return Err("It will not start a new cluster, because its data directory contains another one or lies \
+                        in one. Correct --data-dir, or move that directory away."
                 .to_owned());
         }
         let Some(backup) = self.backup else { return Ok(EMPTY_ORIGIN) };
@@ -145,8 +164,8 @@ impl Application<'_> {
                         data, change --backup-url."
                 .to_owned());
         }
-        let restored =
-            directory::create_staging(dir).and_then(|staging| backup.restore(&archive, self.vfs, &staging, start));
+        let restored = directory::create_staging(self.vfs.as_ref(), dir)
+            .and_then(|staging| backup.restore(&archive, self.vfs, &staging, start));
         restored.map_err(|error| failed("restore", error))
     }
 

@@ -1,12 +1,13 @@
-//! Surveys the other members on behalf of a member that has data, until it is ready and whenever its place is in doubt.
+//! Surveys the other members on behalf of a member that has data, for its readiness and whenever its place is in doubt.
 //! A member without `auto` needs only the former.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cetera_log as log;
-use cetera_node::auto::{Report, Status, Survey, Verdict, review};
+use cetera_node::auto::{ForceRequest, Listed, Report, Status, Survey, Verdict, is_cut_off, review};
 
 use crate::node_thread::NodeHandle;
 use crate::overview::{self, Overview, has_leader};
@@ -23,13 +24,16 @@ const EXPLAIN_INTERVAL: Duration = Duration::from_secs(60);
 const EARLY_ROUNDS: u64 = 60;
 /// For this many, it also withholds its verdict, and so does not serve.
 const WITHHELD_ROUNDS: u64 = 3;
-/// How many surveys in a row must find no majority before a member may be forced.
-const MINORITY_ROUNDS: u32 = 3;
+/// How many surveys in a row must agree before a member is forced. Others that were asked too notice that meanwhile.
+const FORCE_ROUNDS: u32 = 3;
+/// How many checks in a row must find a running voter disconnected before this member is unready.
+const CUT_OFF_ROUNDS: u32 = 3;
 
 pub(crate) struct Review {
     pub(crate) verdict: Verdict,
-    /// Whether most voters have been unreachable or empty for a while, and no member has a leader.
-    pub(crate) is_majority_lost: bool,
+    /// Whether a verdict to set the data aside is due to the data, and not to a removal.
+    pub(crate) needs_replacement: bool,
+    pub(crate) force: ForceRequest,
 }
 
 /// Starts the threads, which end with the node. Returns the verdicts of the member at `urls`. The first one arrives
@@ -79,15 +83,32 @@ fn await_readiness(node: &NodeHandle, overview: &Overview) {
         drop(published);
         node.wait_for_end((started.elapsed() / 10).clamp(STARTING_INTERVAL, INTERVAL));
     }
+    let mut rounds = 0;
+    while !node.has_ended() {
+        rounds = if lacks_running_voter(node) { rounds + 1 } else { 0 };
+        overview.is_cut_off.store(rounds >= CUT_OFF_ROUNDS, Ordering::Relaxed);
+        node.wait_for_end(if node.published().is_alone { OUTSIDER_INTERVAL } else { INTERVAL });
+    }
+}
+
+/// Applies [`is_cut_off`], and asks the leader only if a voter is disconnected.
+fn lacks_running_voter(node: &NodeHandle) -> bool {
+    let published = node.published();
+    let is_connected = |member| member == published.member_id || node.connected_since_ms(member).is_some();
+    let mut voters = published.members.iter().filter(|member| !member.is_learner);
+    let leader = voters.clone().find(|it| it.id == published.leader && it.id != published.member_id).map(Listed::of);
+    let Some(leader) = leader.filter(|_| !voters.all(|voter| is_connected(voter.id))) else { return false };
+    let (survey, _) = overview::survey(leader.peer_urls.iter().cloned().collect(), 1);
+    survey.of(&leader.peer_urls).is_ok_and(|leader| is_cut_off(published.member_id, is_connected, leader))
 }
 
 fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdicts: &mpsc::SyncSender<Review>) {
     let (mut round, mut outsiders_at, mut explain_at) = (0, Instant::now(), Instant::now() + EXPLAIN_DELAY);
-    let (mut minority_rounds, mut omitted) = (0, Vec::new());
+    let (mut force_rounds, mut omitted) = (0, Vec::new());
     while !node.has_ended() {
-        let is_in_doubt = !has_leader(&node.published()) || node.is_removed();
+        let is_in_doubt = !has_leader(&node.published()) || node.is_removed() || node.published().log_failed;
         if !is_in_doubt {
-            (explain_at, minority_rounds) = (Instant::now() + EXPLAIN_DELAY, 0);
+            (explain_at, force_rounds) = (Instant::now() + EXPLAIN_DELAY, 0);
         }
         if (is_in_doubt || Instant::now() >= outsiders_at)
             && let Some(own) = overview.report()
@@ -99,8 +120,8 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
             if !is_in_doubt || round == 1 {
                 targets.retain(|url| !own.members.is_empty() && !own.lists(std::slice::from_ref(url)));
             }
-            let asked = targets.len();
-            let survey = survey_with_leader(targets, round);
+            let (asked, was_forcing) = (targets.len(), own.is_forcing);
+            let survey = survey_with_leader(targets, round, own.needs_replacement);
             let is_inconclusive = own.members.len() == 1 && survey.reports().count() < asked;
             if is_inconclusive && round < EARLY_ROUNDS {
                 outsiders_at = Instant::now();
@@ -111,12 +132,13 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
                 let Status { summary, details, .. } = Status::of(&own, &survey);
                 log::warning!("this member has no leader", "status" = summary, "details" = details);
             }
-            minority_rounds =
-                if round > 1 && Status::is_majority_lost(&own, &survey) { minority_rounds + 1 } else { 0 };
+            let force = if round > 1 && was_forcing { ForceRequest::of(&own, &survey) } else { ForceRequest::Wait };
+            force_rounds = if force == ForceRequest::Apply { force_rounds + 1 } else { 0 };
+            let force = if (1..FORCE_ROUNDS).contains(&force_rounds) { ForceRequest::Wait } else { force };
             let verdict = review(&own, urls, &survey);
             let is_withheld = verdict == Verdict::Stay && is_inconclusive && round <= WITHHELD_ROUNDS;
-            let is_majority_lost = minority_rounds >= MINORITY_ROUNDS;
-            if !is_withheld && verdicts.send(Review { verdict, is_majority_lost }).is_err() {
+            let needs_replacement = own.needs_replacement;
+            if !is_withheld && verdicts.send(Review { verdict, needs_replacement, force }).is_err() {
                 return;
             }
         }
@@ -124,11 +146,12 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
     }
 }
 
-/// Also asks a leader that joined while this member was away.
-fn survey_with_leader(urls: BTreeSet<String>, round: u64) -> Survey {
+/// Also asks a leader that joined while this member was away or, with `asks_all`, any member that did.
+fn survey_with_leader(urls: BTreeSet<String>, round: u64, asks_all: bool) -> Survey {
     let (survey, _) = overview::survey(urls.clone(), round);
-    let leaders = survey.reports().filter_map(|(_, report)| report.member(report.leader));
-    let all: BTreeSet<String> = leaders.flat_map(|leader| &leader.peer_urls).chain(&urls).cloned().collect();
+    let members = survey.reports().filter(|(_, report)| report.leader != 0).flat_map(|(_, report)| &report.members);
+    let wanted = members.filter(|member| asks_all || survey.reports().any(|(_, report)| report.leader == member.id));
+    let all: BTreeSet<String> = wanted.flat_map(|member| &member.peer_urls).chain(&urls).cloned().collect();
     if all == urls { survey } else { overview::survey(all, round).0 }
 }
 

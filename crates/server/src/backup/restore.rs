@@ -5,7 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cetera_archive::Error;
+use cetera_archive::records::Mark;
 use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
+use cetera_archive::succession::silence_ms;
+use cetera_backup::Access;
 use cetera_log as log;
 use cetera_node::recovery::Start;
 use cetera_state::member::Member;
@@ -13,8 +16,17 @@ use cetera_storage::vfs::Vfs;
 
 use super::Target;
 
-/// A restore is used only if the archive stays unchanged for two upload intervals, or at most this long.
-const QUIET_MAX: Duration = Duration::from_secs(10);
+/// A longer wait for the archive's owner is left to the applicant's retries, so that it keeps surveying its peers.
+const SLEEP_MAX: Duration = Duration::from_secs(20);
+const IN_USE: &str = "a running cluster still writes to it; give each cluster its own --backup-url. If that cluster is \
+                      gone and this one is meant to replace it, restart this member";
+
+/// What this process has seen of the clusters that own the archive.
+pub(super) struct Watch {
+    since: Instant,
+    /// The ends of their timelines at that time, or `None` once one has changed.
+    ends: Option<Vec<(u32, Option<Mark>)>>,
+}
 
 impl Target {
     /// Returns `None` if no cluster has written to the store.
@@ -37,10 +49,15 @@ impl Target {
         dir: &Path,
         start: &Start,
     ) -> Result<u64, String> {
+        let quiet_until = self.watch_owner(archive)?;
+        let left = quiet_until.saturating_duration_since(Instant::now());
+        if left > SLEEP_MAX {
+            return Err(format!("waiting another {} s to confirm that no cluster still writes to it", left.as_secs()));
+        }
         log::info!("restoring the backup");
-        let quiet_until = Instant::now() + (2 * self.settings.interval).min(QUIET_MAX);
+        let store = cetera_backup::open(&self.location, Access::Read)?;
         let reader = Reader {
-            store: self.store.as_ref(),
+            store: store.as_ref(),
             cipher: self.cipher.as_deref(),
             vfs: Arc::clone(vfs),
             scratch: &dir.join("scratch"),
@@ -56,9 +73,7 @@ impl Target {
         })?;
         check_list(&created.members, &start.initial_members)?;
         std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
-        if self.find_archive()?.is_none_or(|now| ends(&now) != ends(archive)) {
-            return Err("a running cluster still writes to it; give each cluster its own --backup-url".to_owned());
-        }
+        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?)?;
         log::info!(
             "restored the backup; waiting for the other members to restore the same point",
             "timeline" = u64::from(created.timeline),
@@ -67,11 +82,25 @@ impl Target {
         );
         Ok(created.origin)
     }
+
+    /// Returns when the archive's owner will have been silent for long enough. Fails if it has written since this
+    /// process first looked, even if it has stopped since.
+    fn watch_owner(&self, archive: &Archive) -> Result<Instant, String> {
+        let contenders = archive.contenders();
+        let ends: Vec<_> = contenders.iter().map(|catalog| (catalog.number, catalog.reach())).collect();
+        let mut watch = self.watch.borrow_mut();
+        let watch = watch.get_or_insert_with(|| Watch { since: Instant::now(), ends: Some(ends.clone()) });
+        watch.ends.take_if(|before| *before != ends);
+        watch.ends.as_ref().ok_or(IN_USE)?;
+        let interval_ms = self.settings.interval.as_millis().try_into().unwrap_or(u64::MAX);
+        let wait_ms = contenders.last().map_or(0, |catalog| silence_ms(catalog.head.as_ref(), interval_ms));
+        watch.since.checked_add(Duration::from_millis(wait_ms)).ok_or_else(|| IN_USE.to_owned())
+    }
 }
 
 /// Rejects a list that predates the cluster's growth, because the omitted members could still have a quorum. A list
 /// without any archived member describes a move to other hosts.
-fn check_list(archived: &[Member], listed: &[Member]) -> Result<(), String> {
+pub(super) fn check_list(archived: &[Member], listed: &[Member]) -> Result<(), String> {
     let is_listed =
         |member: &&Member| listed.iter().flat_map(|it| &it.peer_urls).any(|url| member.peer_urls.contains(url));
     let (named, omitted): (Vec<_>, Vec<_>) = archived.iter().filter(|member| !member.is_learner).partition(is_listed);
@@ -80,10 +109,6 @@ fn check_list(archived: &[Member], listed: &[Member]) -> Result<(), String> {
     }
     let names: Vec<&str> = omitted.iter().map(|member| &*member.name).collect();
     Err(format!("--initial-cluster omits {}, which may still have a quorum; list every member", names.join(", ")))
-}
-
-fn ends(archive: &Archive) -> Vec<Option<(u64, u64)>> {
-    archive.catalogs.iter().map(|catalog| catalog.reach().map(|mark| (mark.index, mark.time_ms))).collect()
 }
 
 struct Warnings;

@@ -8,6 +8,7 @@ use cetera_archive::Source;
 use cetera_net::clock;
 use cetera_node::Ticket;
 use cetera_node::shell::DiskSpace;
+use cetera_node::standing::ArchiveEvidence;
 use cetera_node::{Event, Published, Reply, Unarchived};
 use cetera_state::StateExport;
 use cetera_storage::vfs::Vfs;
@@ -93,6 +94,10 @@ impl Source for NodeSource {
     /// The archiver calls this every second, even during an outage, so the limit follows the free space.
     fn retain(&self, index: u64) {
         self.node.send(Event::Archived(Unarchived { after: index, max_bytes: self.retained_bytes_max() }));
+    }
+
+    fn testify(&self, evidence: ArchiveEvidence) {
+        self.node.send(Event::Archive(evidence.into()));
     }
 
     fn is_low_on_space(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Checks the backup settings and opens the store, without contacting it or touching the data directory.
 
+use std::cell::RefCell;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, mpsc};
@@ -9,6 +10,8 @@ use cetera_archive::{Cipher, Store};
 use cetera_backup::{Access, Location};
 use cetera_config::{BackupConfig, Config};
 use cetera_log as log;
+
+use super::restore::Watch;
 
 /// A backup directory on a hung network file system must not prevent startup.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,6 +23,8 @@ pub(crate) struct Target {
     /// Set if the store is a directory.
     pub(super) directory: Option<PathBuf>,
     pub(super) cipher: Option<Arc<dyn Cipher>>,
+    pub(super) location: Location,
+    pub(super) watch: RefCell<Option<Watch>>,
 }
 
 impl Target {
@@ -34,7 +39,14 @@ impl Target {
         let cipher = settings.key_file.as_deref().map(cetera_backup::load_keys).transpose();
         let cipher = cipher.map_err(|error| format!("--backup-key-file: {error}"))?;
         let store = cetera_backup::open(&location, Access::Write).map_err(bad_url)?;
-        Ok(Some(Target { settings, store, directory: location.directory(), cipher }))
+        Ok(Some(Target {
+            settings,
+            store,
+            directory: location.directory(),
+            cipher,
+            location,
+            watch: RefCell::default(),
+        }))
     }
 }
 

@@ -17,6 +17,18 @@ pub(super) fn check_unmanaged(config: &Config, vfs: &dyn Vfs, dir: &Path) -> Res
     }
 }
 
+/// Fails if a new, empty cluster in `dir` would hide a store one level above or below it.
+pub(super) fn check_neighbors(vfs: &dyn Vfs, dir: &Path) -> Result<(), String> {
+    datadir::find_neighbor(vfs, dir, |_| false).map_or(Ok(()), |other| {
+        Err(format!(
+            "refusing to start an empty cluster in {}, because {} is another data directory; set --data-dir to that \
+             directory to use its data, or move it further away",
+            dir.display(),
+            other.display()
+        ))
+    })
+}
+
 /// Runs once the data directory `dir` is open. Nothing here prevents startup.
 pub(super) fn complete(vfs: &dyn Vfs, dir: &Path, is_first_start: bool) {
     let snap = dir.join("member/snap");

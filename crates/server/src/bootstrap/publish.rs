@@ -21,9 +21,6 @@ use crate::versions;
 /// Fails if the node stops.
 pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
     let published = proposer.node.published();
-    if cetera_peer::inquiry::may_be_duplicate(&published) && !config.listen_peer.is_empty() {
-        thread::sleep(CLAIM_DELAY);
-    }
     // Like etcd, publish on every start.
     let attributes = membershippb::ClusterMemberAttrSetRequest {
         member_id: published.member_id,
@@ -86,7 +83,4 @@ fn propose_until_applied(proposer: &Proposer, request: impl Fn() -> pb::Internal
 }
 
 const STOPPED: &str = "the node has stopped";
-/// How long a new sole member waits before it serves. If its directory was emptied by mistake, the members that still
-/// list it redial within 200 ms, and it exits before it has acknowledged a write.
-const CLAIM_DELAY: Duration = Duration::from_millis(250);
 const RETRY: Duration = Duration::from_millis(100);

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use cetera_net::clock;
+use cetera_node::Published;
 use cetera_proto::etcdserverpb::{AlarmType, RangeRequest};
 use cetera_proto::services::MethodId;
 use cetera_services::transport::CallMetadata;
@@ -21,11 +23,14 @@ use crate::overview::Overview;
 const GRACE_MS: u64 = 500;
 /// Only a restart clears this failure.
 const LOG_FAILED: &str = "WRITE-AHEAD LOG FAILED";
+/// A restart could lose the last copy of the data, so this does not fail `/livez`.
+const DIRECTORY_LOST: &str = "DATA DIRECTORY LOST";
 /// Reported by a member that has no quorum within its history.
 const HISTORY_CONFLICT: &str = "CLUSTER HISTORY CONFLICT";
 const LIVE: &[&str] = &["serializable_read"];
 const READY: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
-/// A readiness check for a starting member. It is listed only if it fails, so that other output matches etcd's.
+/// Fails if this member could not help a quorum after another stops. It is listed only then, so that other output
+/// matches etcd's.
 const FAULT_TOLERANCE: &str = "fault_tolerance";
 
 /// A parsed health request.
@@ -81,11 +86,20 @@ impl Check {
             }
             Check::Probe { page, checks, verbose, single, awaits_peers } => {
                 let result = checker.probe(page, &checks, verbose, single).await;
-                if result.status.is_success() && awaits_peers && !published().is_learner && !overview.is_settled() {
-                    let reason = "this member has not yet connected to enough voters; run `cetera status`";
+                let state = published();
+                let reason = match result.status.is_success() && awaits_peers && !state.is_learner {
+                    false => None,
+                    true if state.disk_stalled => Some("this member's disk hangs or is much slower than another's"),
+                    true if !overview.is_settled() => Some("this member has not yet connected to enough voters"),
+                    true if overview.is_cut_off.load(Ordering::Relaxed) => {
+                        Some("this member has lost its connection to a running voter")
+                    }
+                    true => None,
+                };
+                if let Some(reason) = reason {
                     return Page::probe(
                         StatusCode::SERVICE_UNAVAILABLE,
-                        format!("[-]{FAULT_TOLERANCE} failed: {reason}\n"),
+                        format!("[-]{FAULT_TOLERANCE} failed: {reason}; run `cetera status`\n"),
                     );
                 }
                 result
@@ -98,6 +112,10 @@ struct Checker<'a> {
     frontend: &'a Rc<Frontend>,
     published: &'a Source,
     timeout_ms: u64,
+}
+
+fn log_failure(published: &Published) -> &'static str {
+    if published.directory_loss.is_some() { DIRECTORY_LOST } else { LOG_FAILED }
 }
 
 /// Formats the response to `/health`, given the reason if the member is unhealthy.
@@ -116,7 +134,7 @@ impl Checker<'_> {
     async fn unhealthy(&self, serializable: bool, exclude: &BTreeSet<String>) -> Result<(), String> {
         let published = (self.published)();
         if published.log_failed {
-            return Err(LOG_FAILED.to_string());
+            return Err(log_failure(&published).to_string());
         }
         if published.history.isolated {
             return Err(HISTORY_CONFLICT.to_string());
@@ -154,9 +172,10 @@ impl Checker<'_> {
         let mut lines = String::new();
         let mut failed = false;
         // Not a listed check, so that a healthy member's output matches etcd's.
-        if (self.published)().log_failed {
+        let published = (self.published)();
+        if published.needs_restart() || published.log_failed && page != "livez" {
             failed = true;
-            let _ = writeln!(lines, "[-]write_ahead_log failed: {LOG_FAILED}");
+            let _ = writeln!(lines, "[-]write_ahead_log failed: {}", log_failure(&published));
         }
         for name in checks {
             let outcome = self.check(page, name).await;

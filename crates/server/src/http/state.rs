@@ -59,7 +59,7 @@ mod tests {
         published.state_hash = StateHash { sum: 0xfeed, finished: -1 };
         let (history, conflicts) =
             (History { origin: 1, id: 0xabc, branch: 0 }, vec![(0xcd, Conflict::Id), (0xef, Conflict::Id)]);
-        published.history = Arc::new(HistoryStatus { history, conflicts, isolated: true });
+        published.history = Arc::new(HistoryStatus { history, conflicts, isolated: true, ..HistoryStatus::default() });
         let page = page(&published);
         assert_eq!((page.status, page.content_type), (StatusCode::OK, "application/json"));
         let actual: serde_json::Value = serde_json::from_str(&page.body).expect("JSON");

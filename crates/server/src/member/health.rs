@@ -22,7 +22,7 @@ pub(super) fn report(node: &NodeHandle, supervisor: &Supervisor) {
     while !node.has_ended() {
         let published = node.published();
         supervisor.set_problem(problem(&published));
-        if watchdog.is_some() && !published.log_failed && responds(node) {
+        if watchdog.is_some() && !published.needs_restart() && responds(node) {
             supervisor.alive();
         }
         node.wait_for_end(watchdog.map_or(STATUS_INTERVAL, |interval| interval.min(STATUS_INTERVAL)));
@@ -37,6 +37,8 @@ fn responds(node: &NodeHandle) -> bool {
 
 fn problem(published: &Published) -> Option<&'static str> {
     let problems = [
+        (published.directory_loss.is_some(), "The data directory is gone; save a snapshot before a restart"),
+        (published.history.stop.is_some(), "This member's data is outdated; see the log"),
         (published.log_failed, "The write-ahead log has failed; restart this member"),
         (published.removed, "Removed from the cluster"),
         (published.fenced && published.migrating, "Fenced during the migration from etcd; see the log"),

@@ -1,11 +1,13 @@
 //! Tracks whether a running `auto` member keeps its place in the cluster, and prepares its next start if it does not.
 
-use std::sync::mpsc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
 
 use cetera_config::Config;
 use cetera_log as log;
 use cetera_net::clock;
-use cetera_node::auto::{Removal, Verdict};
+use cetera_node::auto::{ForceRequest, Removal, Verdict};
+use cetera_storage::vfs::Vfs;
 
 use crate::auto::directory;
 use crate::auto::monitor::Review;
@@ -19,13 +21,15 @@ pub(crate) enum Restart {
     Removed { member_id: u64, is_deliberate: bool },
     /// An operator asked for `--force-new-cluster`.
     Force,
+    /// The data directory's path now leads to another volume.
+    Reopen,
 }
 
 /// Brings the data directory and the flags into the state that this start needs.
-pub(super) fn prepare_directory(config: &mut Config, restart: Option<Restart>) -> Result<(), String> {
+pub(super) fn prepare_directory(config: &mut Config, vfs: &dyn Vfs, restart: Option<Restart>) -> Result<(), String> {
     match restart {
-        Some(Restart::Removed { member_id, .. }) => directory::set_aside(&config.data_dir, member_id)?,
-        _ => directory::finish_setting_aside(&config.data_dir)?,
+        Some(Restart::Removed { member_id, .. }) => directory::set_aside(vfs, &config.data_dir, member_id)?,
+        _ => directory::finish_setting_aside(vfs, &config.data_dir)?,
     }
     config.force_new_cluster |= restart == Some(Restart::Force);
     Ok(())
@@ -36,11 +40,12 @@ pub(super) struct Place {
     /// The latest verdict.
     verdict: Option<Verdict>,
     removal: Removal,
+    vfs: Arc<dyn Vfs>,
 }
 
 impl Place {
-    pub(super) fn new(verdicts: mpsc::Receiver<Review>) -> Place {
-        Place { verdicts, verdict: None, removal: Removal::default() }
+    pub(super) fn new(verdicts: mpsc::Receiver<Review>, vfs: Arc<dyn Vfs>) -> Place {
+        Place { verdicts, verdict: None, removal: Removal::default(), vfs }
     }
 
     /// Returns whether the member may start to serve its data.
@@ -52,17 +57,26 @@ impl Place {
     ///
     /// # Errors
     /// Fails if the member would serve another cluster's data.
-    pub(super) fn poll(&mut self, node: &NodeHandle, config: &Config) -> Result<Option<Restart>, String> {
+    pub(super) fn poll(
+        &mut self,
+        node: &NodeHandle,
+        config: &Config,
+        is_dropped: bool,
+    ) -> Result<Option<Restart>, String> {
         let published = node.published();
         let has_leader = overview::has_leader(&published);
         let review = self.verdicts.try_recv().ok();
-        let is_majority_lost = review.as_ref().is_some_and(|review| review.is_majority_lost);
-        let fresh = review.map(|review| review.verdict);
+        let needs_replacement = review.as_ref().is_some_and(|review| review.needs_replacement);
+        let (fresh, force) = review.map(|review| (review.verdict, review.force)).unzip();
         let is_removed = published.removed || node.is_removed() || fresh == Some(Verdict::SetAside);
         self.removal.observe(has_leader, published.is_voter(), is_removed, config.election_ms, clock::now_ms());
         match &fresh {
             Some(Verdict::SetAside) => {
-                let (member_id, is_deliberate) = (published.member_id, self.removal.is_deliberate());
+                let (member_id, is_deliberate) =
+                    (published.member_id, self.removal.is_deliberate() && !needs_replacement);
+                if needs_replacement {
+                    log::warning!("this member's data is outdated or lost, and the others have a quorum; replacing it");
+                }
                 return Ok(Some(Restart::Removed { member_id, is_deliberate }));
             }
             Some(Verdict::Foreign(reason)) if published.is_alone || has_leader && self.verdict == fresh => {
@@ -74,13 +88,17 @@ impl Place {
             _ => {}
         }
         self.verdict = fresh.or(self.verdict.take());
-        if (has_leader || is_majority_lost) && directory::has_force_request(&config.data_dir) {
+        let is_asked = directory::has_force_request(self.vfs.as_ref(), &config.data_dir);
+        let was_asked = node.is_forcing().swap(is_asked, Ordering::Relaxed);
+        let force = match has_leader || is_dropped {
+            true => Some(ForceRequest::Ignore("the cluster has a quorum".to_owned())),
+            false => force.filter(|_| was_asked),
+        };
+        if let Some(force) = force.filter(|force| is_asked && *force != ForceRequest::Wait) {
             // The request must not take effect during a later outage.
-            directory::clear_force_request(&config.data_dir)?;
-            if !has_leader {
-                return Ok(Some(Restart::Force));
-            }
-            log::warning!("ignoring the file force-new-cluster, because the cluster has a quorum");
+            directory::clear_force_request(self.vfs.as_ref(), &config.data_dir)?;
+            let ForceRequest::Ignore(reason) = force else { return Ok(Some(Restart::Force)) };
+            log::warning!(&format!("ignoring the file force-new-cluster, because {reason}"));
         }
         Ok(None)
     }

@@ -7,7 +7,8 @@ use cetera_archive::status::{FailureCause, Status};
 
 use super::{family, metric};
 
-static STATUS: Mutex<Option<Status>> = Mutex::new(None);
+/// The archiver's status, and the reason that `--backup-auto-restore` would fail.
+static STATUS: Mutex<Option<(Status, Option<&'static str>)>> = Mutex::new(None);
 
 const CAUSES: [(FailureCause, &str); 5] = [
     (FailureCause::Unavailable, "unavailable"),
@@ -17,26 +18,40 @@ const CAUSES: [(FailureCause, &str); 5] = [
     (FailureCause::Other, "other"),
 ];
 
-pub(crate) fn set(status: Status) {
-    *STATUS.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+pub(crate) fn set(status: Status, obstacle: Option<&'static str>) {
+    *STATUS.lock().unwrap_or_else(PoisonError::into_inner) = Some((status, obstacle));
 }
 
-pub(super) fn is_failing() -> bool {
-    STATUS.lock().unwrap_or_else(PoisonError::into_inner).as_ref().is_some_and(|status| status.failure.is_some())
+/// Describes what is wrong with the backup, for `cetera status`.
+pub(super) fn problem() -> Option<&'static str> {
+    let (status, obstacle) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+    let problems = [
+        (status.failure.is_some(), "Its backup is failing, and it keeps retrying. Its log names the cause."),
+        (
+            status.head.is_some_and(|head| head.guest),
+            "Another cluster owns its backup archive, so a restore without --timeline returns that cluster's data. Give \
+             each cluster its own --backup-url.",
+        ),
+    ];
+    problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem)).or(obstacle)
 }
 
 pub(super) fn render(out: &mut String) {
-    let Some(status) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
+    let Some((status, obstacle)) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
     let head = status.head.as_ref();
     let (newest, oldest) = (head.map(|head| head.mark), head.and_then(|head| head.oldest));
     let revision = |mark: Option<Mark>| mark.map_or(0, |mark| mark.revision.unsigned_abs());
     let gaps = head.map_or(0, |head| head.gaps);
-    let restorable = head.is_some_and(|head| head.restorable);
+    let restorable = status.is_restorable() && obstacle.is_none();
     for (name, help, value) in [
         ("archiving", "Whether this member uploads the backup. 1 if so, 0 otherwise.", u64::from(status.archiving)),
         ("timeline", "The number of this cluster's timeline in the backup.", status.timeline.unwrap_or(0).into()),
         ("lag_entries", "The number of applied entries that are not known to be restorable.", status.lag_entries),
-        ("restorable", "Whether the last archived revision can be restored. 1 if so, 0 otherwise.", restorable.into()),
+        (
+            "restorable",
+            "Whether a restore without options returns the latest state. 1 if so, 0 otherwise.",
+            restorable.into(),
+        ),
         ("archived_revision", "The last archived revision.", revision(newest)),
         ("oldest_revision", "The earliest restorable revision.", revision(oldest)),
         ("gaps", "The number of gaps between the earliest and the last archived revision.", gaps.into()),

@@ -66,6 +66,7 @@ struct Shared {
     /// Notified when an inbox that was full of peer messages is drained.
     peer_capacity: Notify,
     disk_low: AtomicBool,
+    is_forcing: AtomicBool,
     work: Pools,
     blocking: Mutex<BlockingRequests>,
     end: Condvar,
@@ -118,6 +119,7 @@ impl NodeHandle {
             blocking: Mutex::default(),
             end: Condvar::new(),
             next_slot: AtomicU64::new(1),
+            is_forcing: AtomicBool::new(false),
             peers,
             logins,
             budget: Arc::default(),
@@ -275,6 +277,16 @@ impl NodeHandle {
         // A member of another history holds connections but does not count toward a quorum.
         let is_foreign = self.published().history.conflicts.iter().any(|(other, _)| *other == member);
         self.0.peers.connected_since_ms(member).filter(|_| !is_foreign)
+    }
+
+    /// See [`PeersHandle::stranger_urls`].
+    pub(crate) fn stranger_urls(&self) -> Vec<String> {
+        self.0.peers.stranger_urls()
+    }
+
+    /// Returns the flag for [`cetera_node::auto::Report::is_forcing`].
+    pub(crate) fn is_forcing(&self) -> &AtomicBool {
+        &self.0.is_forcing
     }
 
     pub fn has_ended(&self) -> bool {

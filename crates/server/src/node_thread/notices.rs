@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cetera_log as log;
 use cetera_node::Published;
+use cetera_node::history::HistoryStatus;
 use cetera_node::migration::FENCE_REMEDY;
 use cetera_node::tally::Tally;
 
@@ -20,6 +21,13 @@ pub(super) fn log_changes(before: &Published, now: &Published) {
     log_fence(before, now);
     log_leader(before, now);
     log_disk(before, now);
+    if before.directory_loss.is_none() && now.directory_loss.is_some() {
+        log::error!(
+            "the data directory was deleted, moved or covered by a mount; this member rejects writes",
+            "remedy" = "unless other members have the data, run `etcdctl snapshot save` against this member before you \
+                        stop it"
+        );
+    }
     if !Arc::ptr_eq(&before.members, &now.members) {
         log_members(before, now);
     }
@@ -45,6 +53,17 @@ pub(super) fn log_changes(before: &Published, now: &Published) {
              snapshot of each before you replace either",
             "remote-peer-id" = log::Hex(*member),
             "applied-index" = now.applied_index
+        );
+    }
+}
+
+/// Explains why this member does not serve, if newer data is known to exist.
+pub(crate) fn log_stop(status: &HistoryStatus) {
+    if let Some(stop) = &status.stop {
+        log::error!(
+            "this member's data is outdated; it keeps the data, but neither serves nor archives it",
+            "reason" = stop.explanation,
+            "remedy" = stop.remedy()
         );
     }
 }
@@ -205,6 +224,7 @@ fn log_history(before: &Published, now: &Published) {
         );
     }
     match (before.isolated, now.isolated) {
+        _ if now.stop.is_some() && before.stop != now.stop => log_stop(now),
         (false, true) => log::error!(
             "this member has no quorum within its cluster history; it keeps its data and rejects requests",
             "history" = log::Shown(now.history),

@@ -1,6 +1,6 @@
 //! Decides whether a directory holds the data of a member, as opposed to unrelated files and empty directories.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::{CHECKPOINT, DataDirError, FORMAT_FILE, LOG, NOTE_FILE, SNAP, WAL, io_error, log_number};
 use crate::vfs::{Vfs, list_if_present};
@@ -41,6 +41,38 @@ pub fn find_data(vfs: &dyn Vfs, dir: &Path) -> Result<Option<String>, DataDirErr
             _ => is_wal_file(name),
         }
     }))
+}
+
+/// Returns a data directory with a log or a database that directly contains `dir`, or that `dir` directly contains and
+/// `is_own` does not claim. Either suggests that `dir` is off by one level.
+pub fn find_neighbor(vfs: &dyn Vfs, dir: &Path, is_own: impl Fn(&str) -> bool) -> Option<PathBuf> {
+    let list = |path: PathBuf| vfs.list(&path).unwrap_or_default();
+    let is_store = |dir: &PathBuf| {
+        let member = dir.join("member");
+        list(member.join(WAL)).iter().any(|name| is_wal_file(name))
+            || list(member.join(SNAP)).iter().any(|name| name == "db")
+            || list(member).iter().any(|name| name == "wal-id")
+    };
+    let children = list(dir.to_owned()).into_iter().filter(|name| !is_own(name)).map(|name| dir.join(name));
+    children.chain(dir.parent().map(Path::to_owned)).find(is_store)
+}
+
+/// How many of the files in one directory a restart needs.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Need {
+    Each,
+    Any,
+}
+
+/// Classifies a file by its path within a data directory. Returns `None` if a restart can do without it.
+pub(crate) fn need_of(path: &Path) -> Option<Need> {
+    let parts: Vec<&str> = path.iter().map(|part| part.to_str()).collect::<Option<_>>()?;
+    match parts[..] {
+        ["member", WAL, name] if name.ends_with(".wal") => Some(Need::Each),
+        ["member", CHECKPOINT, _] => Some(Need::Any),
+        ["member", dir, name] if log_number(dir).is_some() && crate::revlog::is_segment_name(name) => Some(Need::Each),
+        _ => None,
+    }
 }
 
 /// Returns whether `name` is that of a Cetera or etcd WAL segment, possibly with a suffix such as `.broken`.

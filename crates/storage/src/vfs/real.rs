@@ -43,8 +43,8 @@ const LOAD_CHUNK_BYTES: usize = 64 << 10;
 const LARGE_FILE_BYTES: u64 = 1 << 20;
 
 /// The files contain all client data, so only their owner has access (etcd `PrivateFileMode`, `PrivateDirMode`).
-const FILE_MODE: u32 = 0o600;
-const DIR_MODE: u32 = 0o700;
+pub(super) const FILE_MODE: u32 = 0o600;
+pub(super) const DIR_MODE: u32 = 0o700;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealVfs;
@@ -111,18 +111,22 @@ impl Vfs for RealVfs {
     }
 
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
-        match rustix::fs::statvfs(dir) {
-            Ok(stat) if stat.f_blocks > 0 => Ok(stat.f_bavail.saturating_mul(stat.f_frsize)),
-            // ramfs, tmpfs with `size=0` and many FUSE file systems have no size.
-            Ok(_) | Err(Errno::NOSYS | Errno::OPNOTSUPP) => Ok(u64::MAX),
-            Err(error) => Err(error.into()),
-        }
+        free_bytes_in(rustix::fs::statvfs(dir))
+    }
+}
+
+pub(super) fn free_bytes_in(stat: rustix::io::Result<rustix::fs::StatVfs>) -> io::Result<u64> {
+    match stat {
+        Ok(stat) if stat.f_blocks > 0 => Ok(stat.f_bavail.saturating_mul(stat.f_frsize)),
+        // ramfs, tmpfs with `size=0` and many FUSE file systems have no size.
+        Ok(_) | Err(Errno::NOSYS | Errno::OPNOTSUPP) => Ok(u64::MAX),
+        Err(error) => Err(error.into()),
     }
 }
 
 /// An advisory `flock`. The kernel releases it when the descriptor closes, even if the process crashes.
-struct RealLock {
-    _file: fs::File,
+pub(super) struct RealLock {
+    pub(super) _file: fs::File,
 }
 
 impl Lock for RealLock {}
@@ -139,7 +143,7 @@ impl Drop for RealFile {
     }
 }
 
-struct RealFile {
+pub(super) struct RealFile {
     /// `None` only while it is dropped.
     file: Option<fs::File>,
     /// The cached length. Another handle may have extended the file, so a view beyond this length refreshes it.
@@ -157,7 +161,7 @@ struct RealFile {
 }
 
 impl RealFile {
-    fn new(file: fs::File) -> io::Result<Self> {
+    pub(super) fn new(file: fs::File) -> io::Result<Self> {
         let len = AtomicU64::new(file.metadata()?.len());
         let maps = [const { OnceLock::new() }; MAP_CLASSES];
         Ok(Self {

@@ -91,6 +91,10 @@ impl Backup {
         if self.flags[writer.machine].as_ref().is_some_and(|it| it.keys.is_none() && it.options.allows_plaintext) {
             ledger.encrypted_ms = Some(None);
         }
+        if path == layout::owner(number) {
+            self.count("takeovers", 1);
+            return Ok(());
+        }
         if claimed.is_none() && chunk.is_none() && base.is_none() {
             let head = records::read::<Head>(&self.store.fork(), path).ok().flatten();
             let position = head.as_ref().map(|head| (head.mark.index, head.restorable));

@@ -100,6 +100,21 @@ impl Backup {
         Err(format!("reports that timeline {number} is restorable through entry {}, but {problem}", head.mark.index))
     }
 
+    /// Restores without options if a member promises that this returns its timeline. A refusal breaks that promise.
+    pub(crate) fn check_default(&mut self, status: &Status) -> Result<(), String> {
+        if !status.is_restorable() {
+            return if self.expects_owner { Err(format!("does not own the archive: {status:?}")) } else { Ok(()) };
+        }
+        let restored = Restorer::new(&self.store).and_then(|it| it.restore(None, Target::Latest));
+        self.count("default-restores", 1);
+        match restored.map(|restored| restored.timeline) {
+            Ok(number) if Some(number) == status.timeline => Ok(()),
+            found => {
+                Err(format!("reports timeline {:?} as restorable, but a restore gives {found:?}", status.timeline))
+            }
+        }
+    }
+
     fn latest_state(&mut self, number: u32) -> Result<Fingerprint, String> {
         let version = self.ledgers.get(&number).map_or(0, |ledger| ledger.version);
         if self.latest.get(&number).is_none_or(|(known, _)| *known != version) {
@@ -172,7 +187,10 @@ impl Backup {
         };
         let (number, found) = (restored.timeline, Fingerprint::of(&restored.state));
         self.check_restored(number, target, &found)?;
-        let others = candidates.iter().filter(|(other, _)| *other != number && timeline.is_none());
+        // The archive's owner prevails over the timelines that it has replaced, and over its guests.
+        let contenders = restorer.archive.contenders();
+        let competes = |other: u32| target != Target::Latest || contenders.iter().any(|it| it.number == other);
+        let others = candidates.iter().filter(|(other, _)| *other != number && timeline.is_none() && competes(*other));
         match others.into_iter().find(|rival| self.is_rival(**rival, (number, found), target)) {
             Some((other, rival)) => Err(format!(
                 "a restore of {target} chooses revision {} of timeline {number}, although timeline {other} has other \

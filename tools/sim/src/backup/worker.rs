@@ -12,6 +12,7 @@ use std::thread::{self, JoinHandle};
 use bytes::Bytes;
 use cetera_archive::store::{MemoryStore, Object, StoreError, StoreErrorKind, Upload};
 use cetera_archive::{Source, Store};
+use cetera_node::standing::ArchiveEvidence;
 use cetera_node::{Published, Reply};
 use cetera_state::StateExport;
 use cetera_storage::wal::WalReader;
@@ -95,13 +96,14 @@ pub(crate) struct Member {
     pub(crate) shared: Mutex<Shared>,
 }
 
-/// The simulator updates this before the archiver runs, and takes `retain` afterward.
+/// The simulator updates this before the archiver runs, and takes `retain` and `evidence` afterward.
 pub(crate) struct Shared {
     pub(crate) published: Arc<Published>,
     pub(crate) now_ms: u64,
     pub(crate) true_ms: u64,
     pub(crate) disk_low: bool,
     pub(crate) retain: Option<u64>,
+    pub(crate) evidence: Option<ArchiveEvidence>,
 }
 
 impl Member {
@@ -132,6 +134,10 @@ impl Source for Member {
 
     fn retain(&self, index: u64) {
         self.lock().retain = Some(index);
+    }
+
+    fn testify(&self, evidence: ArchiveEvidence) {
+        self.lock().evidence = Some(evidence);
     }
 
     fn is_low_on_space(&self) -> bool {

@@ -67,8 +67,16 @@ fn needs_runbook(bug: Bug) -> bool {
 
 /// Returns the runs of a seed that can expose the bug.
 fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
-    if matches!(bug, Bug::WipedMemberKeepsId | Bug::ActiveMemberReplaced | Bug::LearnerForgotten) {
-        return vec![Plan::auto(seed)];
+    match bug {
+        Bug::WipedMemberKeepsId
+        | Bug::ActiveMemberReplaced
+        | Bug::LearnerForgotten
+        | Bug::OlderLogElected
+        | Bug::ReadyWithHungDisk
+        | Bug::HealthyWithFullDisk
+        | Bug::AdviceCountsUnsynced => return vec![Plan::auto(seed)],
+        Bug::RestorableAsGuest => return vec![Plan { backup: true, ..Plan::runbook(seed) }],
+        _ => {}
     }
     if needs_runbook(bug) {
         return vec![Plan::runbook(seed)];

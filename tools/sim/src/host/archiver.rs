@@ -61,6 +61,7 @@ impl Archiving {
             true_ms: backup.clocks.true_ms(core.now_us),
             disk_low: false,
             retain: None,
+            evidence: None,
         });
         let member = Arc::new(Member { wal, shared });
         let (store, interval_ms) = (Arc::new(Remote(backup.store.clone())), flags.options.interval_ms);
@@ -218,17 +219,25 @@ impl Host {
         if archiving.term.0 != published.term {
             archiving.term = (published.term, true_ms);
         }
-        *archiving.member.lock() = Shared { published, now_ms, true_ms, disk_low, retain: None };
+        *archiving.member.lock() = Shared { published, now_ms, true_ms, disk_low, retain: None, evidence: None };
         backup.store.set_now_ms(true_ms);
-        let result = run(archiving);
+        let (result, stops_outdated) = (run(archiving), backup.stops_outdated);
         for notice in archiving.archiver.take_notices() {
             core.trace.say(core.now_us, &name, || format!("BACKUP {}", notice.message));
         }
-        let retain = archiving.member.lock().retain;
+        let (retain, evidence) = {
+            let mut shared = archiving.member.lock();
+            (shared.retain, shared.evidence.take())
+        };
         if let Some(after) = retain {
             archiving.is_positioned |= after > 0;
             core.trace.say(core.now_us, &name, || format!("retains the log after {after}"));
             self.send(Event::Archived(Unarchived { after, max_bytes: backup.log_bytes }), core);
+        }
+        if let Some(evidence) = evidence {
+            let evidence = if stops_outdated { evidence } else { Default::default() };
+            core.trace.say(core.now_us, &name, || format!("BACKUP {evidence:x?}"));
+            self.send(Event::Archive(evidence.into()), core);
         }
         Some(result)
     }

@@ -78,7 +78,9 @@ impl Runbook {
         if status.lag_entries > 0 || !status.head.as_ref().is_some_and(|it| it.restorable && it.mark.index == applied) {
             return Err(format!("m{machine} has applied entry {applied}, and reports {status:?}"));
         }
-        self.backup().check_status(history, &status, true).map_err(|what| format!("m{machine} {what}"))
+        let backup = self.backup();
+        let checked = backup.check_status(history, &status, true).and_then(|()| backup.check_default(&status));
+        checked.map_err(|what| format!("m{machine} {what}"))
     }
 
     /// Waits for the archive, and returns the cluster's timeline unless the archive belongs to another cluster.

@@ -5,10 +5,11 @@
 
 mod faults;
 mod machines;
+mod promises;
+mod volumes;
 
 use cetera_archive::restore::Target;
 
-use super::machines::TOKEN;
 use super::model::Model;
 use super::{Action, Cluster, Runbook, Step};
 use crate::backup::Restorer;
@@ -22,7 +23,7 @@ const REPLACEMENT: u64 = 6;
 const DISPLACEMENT: u64 = 15;
 
 /// Every action with its name, its weight and the cluster sizes that it suits.
-const MENU: [(&str, usize, (usize, usize), Action); 10] = [
+const MENU: [(&str, usize, (usize, usize), Action); 17] = [
     ("wipe-minority", 10, (3, 5), Runbook::wipe_minority),
     ("grow", 6, (1, 4), Runbook::grow),
     ("shrink", 3, (2, 5), Runbook::shrink),
@@ -33,6 +34,13 @@ const MENU: [(&str, usize, (usize, usize), Action); 10] = [
     ("abandon-join", 1, (1, 3), Runbook::abandon_join),
     ("lose-majority", 2, (2, 5), Runbook::lose_majority),
     ("lose-all", 3, (1, 5), Runbook::lose_all),
+    ("revert-some", 6, (1, 5), Runbook::revert_some),
+    ("mount-late", 3, (3, 5), Runbook::mount_late),
+    ("return-after-restore", 3, (1, 5), Runbook::return_after_restore),
+    ("return-after-force", 3, (2, 5), Runbook::return_after_force),
+    ("trust-status", 3, (1, 5), Runbook::trust_status),
+    ("trust-readiness", 3, (3, 5), Runbook::trust_readiness),
+    ("trust-advice", 5, (4, 5), Runbook::trust_advice),
 ];
 
 impl Runbook {
@@ -299,7 +307,7 @@ impl Runbook {
     /// Wipes every member. They must wait until the operator allows a restore or, without a backup, a new cluster.
     fn lose_all(&mut self) -> Step {
         let (machines, has_backup) = (self.some_members(SIZE_MAX), self.plan.backup);
-        let timeline = has_backup.then(|| self.await_own_timeline()).transpose()?;
+        has_backup.then(|| self.await_own_timeline()).transpose()?;
         self.wipe(&machines);
         // One member that lacks the permission must hold back the others.
         let barred = &machines[..self.rng.pick(&[0, 1, machines.len()]).max(usize::from(!has_backup))];
@@ -320,13 +328,9 @@ impl Runbook {
             let auto = self.auto(machine);
             (auto.restores, auto.plan.may_bootstrap) = (true, true);
         }
-        if let Some(timeline) = timeline {
+        if has_backup {
             self.note("restore-on", &machines);
             let restored = Restorer::new(&self.backup().store).and_then(|it| it.restore(None, Target::Latest));
-            let was_forced = self.backup().truth.histories.values().any(|history| history.forced_from.is_some());
-            if was_forced && restored.as_ref().is_err_and(|error| error.to_string().contains("choose one")) {
-                return self.choose_timeline(timeline, &machines);
-            }
             let model = &mut self.cluster.model;
             model.revision += restored.map_err(|error| ScriptError(format!("backup: {error}")))?.bump as i64;
             model.compacted = model.revision;
@@ -337,21 +341,12 @@ impl Runbook {
         self.bootstrap_auto()
     }
 
-    /// Restores manually. The members must not choose a timeline that may lack writes of the one that it was forced from.
-    fn choose_timeline(&mut self, timeline: u32, machines: &[usize]) -> Step {
-        self.note("restore-ambiguous", timeline);
-        self.start(machines);
-        self.stay_empty(machines, REPLACEMENT)?;
-        let snapshot = self.archived_snapshot(timeline)?;
-        let restore = self.plan_restore(snapshot, machines, TOKEN);
-        self.restore(&restore, machines)?;
-        self.cluster = restore.cluster(machines);
-        self.start(machines);
-        self.settle(&self.bystanders(&[]))
-    }
-
-    fn await_own_timeline(&mut self) -> Step<u32> {
-        self.await_timeline()?.ok_or_else(|| ScriptError("the cluster does not continue its own backup".to_owned()))
+    /// Waits until every member promises that a restore without options returns the latest state.
+    fn await_own_timeline(&mut self) -> Step {
+        self.backup().expects_owner = true;
+        self.await_timeline()?
+            .map(drop)
+            .ok_or_else(|| ScriptError("the cluster does not continue its own backup".to_owned()))
     }
 
     /// Promotes a learner that the operator has added, after the leader has had the time to do so wrongly.

@@ -74,6 +74,10 @@ impl Runbook {
 
     pub(super) fn put_key(&mut self, machine: usize) -> Step {
         let key = self.any_key();
+        self.put_named(machine, key)
+    }
+
+    pub(super) fn put_named(&mut self, machine: usize, key: String) -> Step {
         let value = self.script.long_value(self.rng.skewed(0, 1_500) as usize);
         let lease = if self.rng.chance(300) { self.any_lease().unwrap_or(0) } else { 0 };
         let response = self.request(machine, &put(&key, value.clone(), lease))?;

@@ -35,6 +35,14 @@ pub(super) struct Backup {
     position: Position,
 }
 
+/// A copy of a disk, with the identity of the member on it.
+pub(super) struct Volume {
+    copy: Backup,
+    id: u64,
+    flags: Option<Flags>,
+    history: usize,
+}
+
 /// The arguments that all members of a restored cluster share.
 pub(super) struct Restore {
     snapshot: Snapshot,
@@ -210,6 +218,29 @@ impl Runbook {
             position: self.position(machine),
         };
         machines.iter().map(copy).collect()
+    }
+
+    pub(super) fn copy_volumes(&mut self, machines: &[usize]) -> Vec<Volume> {
+        let volume = |copy: Backup, this: &Self| Volume {
+            id: this.script.id(copy.machine),
+            flags: this.script.world.hosts[copy.machine].flags.clone(),
+            history: this.script.world.core.checks.history_of(copy.machine),
+            copy,
+        };
+        self.back_up(machines).into_iter().map(|copy| volume(copy, self)).collect()
+    }
+
+    /// Stops the members, and gives their machines these volumes.
+    pub(super) fn mount(&mut self, volumes: Vec<Volume>) {
+        for Volume { copy: Backup { machine, disk, mirror, .. }, id, flags, history } in volumes {
+            self.note("mount", machine);
+            self.stop(&[machine]);
+            let World { core, hosts, .. } = &mut self.script.world;
+            (hosts[machine].disk, hosts[machine].flags, core.ids[machine]) = (disk, flags, id);
+            core.checks.enter(machine, id, history, mirror);
+        }
+        // Messages in flight die with their connections.
+        self.script.wait_us(100_000);
     }
 
     /// Returns the last applied entry that is certainly on a machine's disk, if the run has a backup.

@@ -132,7 +132,8 @@ impl World {
         } else {
             let is_in_doubt = own.leader == 0 || shell.is_rejected || own.removed.contains(&own.member_id);
             let leaders = previous.reports().filter_map(|(_, report)| report.member(report.leader));
-            let members = own.members.iter().chain(leaders).map(|member| &member.peer_urls);
+            let later = previous.reports().filter(|_| own.needs_replacement).flat_map(|(_, report)| &report.members);
+            let members = own.members.iter().chain(leaders).chain(later).map(|member| &member.peer_urls);
             let known = members.chain(plan.members.iter().map(|member| &member.peer_urls));
             known.filter(|urls| is_in_doubt || !own.lists(urls)).flatten().cloned().collect()
         };
@@ -245,7 +246,7 @@ impl World {
             Verdict::SetAside => {
                 let mut removal = self.hosts[host].shell()?.removal;
                 removal.observe(false, false, true, self.core.options.election_ms, self.hosts[host].now_ms(&self.core));
-                let retires = removal.is_deliberate();
+                let retires = removal.is_deliberate() && !own.needs_replacement;
                 self.note("AUTO", if retires { "member-retired" } else { "member-set-aside" }, host);
                 self.auto(host).plan.was_removed = true;
                 let (core, own) = (&mut self.core, &mut self.hosts[host]);

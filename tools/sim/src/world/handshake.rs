@@ -29,6 +29,9 @@ impl World {
             && let Some(shell) = self.hosts[from].shell()
         {
             shell.is_rejected |= self.core.ids[from] == message.from;
+            if self.core.ids[from] == message.from && own.conflict_with(theirs).is_some() {
+                self.hosts[from].send(Event::Dropped(own), &mut self.core);
+            }
             return false;
         }
         !is_foreign

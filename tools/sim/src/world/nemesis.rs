@@ -28,7 +28,7 @@ const CALM_US: u64 = 10_000_000;
 /// A run that has too few faults by this time gets additional kinds.
 const MORE_US: u64 = 150_000_000;
 /// The capacity of a disk without a limit.
-const UNBOUNDED: u64 = 1 << 40;
+pub(crate) const UNBOUNDED: u64 = 1 << 40;
 /// The share of slow and stalled disks whose machines also lose power.
 const POWER_LOSS_PER_MILLE: u64 = 400;
 

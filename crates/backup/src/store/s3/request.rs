@@ -157,7 +157,7 @@ impl Connection {
                         408 | 500 | 502.. => Some(RETRY_DELAY),
                         _ => None,
                     };
-                    (describe_response(status, &text(response).await?), delay)
+                    (describe_response(status, &text(response).await?).busy(delay.is_some()), delay)
                 }
                 Err(error) => {
                     let may_retry = match error.kind() {

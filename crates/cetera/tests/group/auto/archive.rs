@@ -1,0 +1,142 @@
+//! Tests that the archive stops superseded data, and that "restorable" means a restore without options.
+
+use std::process::Command;
+
+use cetera_testbed::shell::run;
+use cetera_testbed::wait::until;
+
+use super::{Site, await_page};
+use crate::cluster;
+use crate::member::CETERA;
+
+impl Site {
+    fn with_backup(size: usize) -> Site {
+        let mut site = Site::new(size);
+        site.flags = vec![format!("--backup-url={}", site.url()), "--backup-interval=100ms".to_owned()];
+        site.bootstrap()
+    }
+
+    fn url(&self) -> String {
+        format!("file://{}/backup", self.dir.path().display())
+    }
+
+    /// Writes `value`, waits until the member calls it restorable, and then restores it without options.
+    #[track_caller]
+    fn put_and_restore(&self, at: usize, value: &str) {
+        self.ctl(at, &["put", "latest", value]);
+        await_page(&self.places[at], "/metrics", "cetera_backup_lag_entries 0\n");
+        await_page(&self.places[at], "/metrics", "cetera_backup_restorable 1");
+        // The metrics are sampled, so they may still describe the previous write.
+        until("the write to be restored", || self.restored_value().contains(value));
+    }
+
+    #[track_caller]
+    fn restored_value(&self) -> String {
+        let dir = tempfile::tempdir_in(self.dir.path()).expect("a directory");
+        let file = dir.path().join("out.db");
+        run(Command::new(CETERA).args(["backup", "restore", &self.url(), "--output"]).arg(&file)).expect("a restore");
+        run(Command::new(CETERA).args(["ctl", "export", "latest", "--snapshot"]).arg(&file)).expect("an export")
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_volume_that_returns_after_an_automatic_restore_is_served_only_by_force() {
+    let mut site = Site::with_backup(1);
+    site.put_and_restore(0, "old");
+    let old = site.snapshot_volume(0);
+    site.wipe(0);
+    site.start(0, &["--backup-auto-restore"]);
+    site.put_and_restore(0, "new");
+    site.mount(0, &old);
+    site.start(0, &[]);
+    site.await_refusal(0, "the cluster was restored or recovered");
+    // The directory remembers it without the archive.
+    site.start(0, &["--backup-url=file:///nonexistent/backup"]);
+    site.await_refusal(0, "the cluster was restored or recovered");
+    assert!(site.restored_value().contains("new"));
+
+    site.start(0, &[]);
+    site.ask_to_force(0);
+    site.assert_value(0, "latest", "old");
+    site.member(0).await_log("has taken over the backup archive");
+    site.put_and_restore(0, "forced");
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_copy_that_is_older_than_the_archive_is_not_served() {
+    let mut site = Site::with_backup(1);
+    let old = site.snapshot_volume(0);
+    site.start(0, &[]);
+    site.put_and_restore(0, "new");
+    let current = site.snapshot_volume(0);
+    site.mount(0, &old);
+    site.start(0, &[]);
+    site.await_refusal(0, "is an old copy");
+    site.mount(0, &current);
+    site.start(0, &[]);
+    site.put_and_restore(0, "newer");
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn dropped_members_leave_the_archive_to_the_forced_one() {
+    let mut site = Site::with_backup(3);
+    site.put_and_restore(0, "old");
+    site.members[1..].fill_with(|| None);
+    site.start(0, &["--force-new-cluster"]);
+    site.put_and_restore(0, "forced");
+    // Only the archive can tell the others.
+    site.members[0] = None;
+    [1, 2].into_iter().for_each(|at| site.start(at, &[]));
+    [1, 2].into_iter().for_each(|at| site.await_refusal(at, "the cluster was restored or recovered"));
+    site.start(0, &[]);
+    site.put_and_restore(0, "latest");
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_second_installation_never_takes_the_archive_from_an_idle_owner() {
+    let mut site = Site::with_backup(1);
+    site.put_and_restore(0, "production");
+    let (staging, file) = (cluster(&[&site.places[1]]), site.dir.path().join("copy.db"));
+    site.start(1, &[&staging, "--backup-auto-restore"]);
+    site.member(1).await_log("a running cluster still writes to it");
+
+    site.ctl(0, &["snapshot", "save", &file.to_string_lossy()]);
+    site.wipe(1);
+    let place = &site.places[1];
+    let mut restore = Command::new(CETERA);
+    restore.args(["util", "snapshot", "restore"]).arg(&file).arg("--data-dir").arg(&place.data);
+    run(restore.args([&staging, "--name", place.name, "--initial-advertise-peer-urls", &place.peer]))
+        .expect("restored");
+    site.start(1, &[&staging]);
+    site.ctl(1, &["put", "latest", "staging"]);
+    assert_eq!(site.await_status(1, "Another cluster owns its backup archive"), Some(1));
+    let both = format!("--endpoints={},{}", site.places[0].client, site.places[1].client);
+    let output = Command::new(CETERA).args(["status", &both]).output().expect("the binary runs");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("belong to different clusters"), "{output:?}");
+    site.put_and_restore(0, "production again");
+
+    site.members[0] = None;
+    site.start(1, &[&staging]);
+    site.await_status(1, "Another cluster owns its backup archive");
+    await_page(&site.places[1], "/metrics", "cetera_backup_restorable 0");
+    assert!(site.restored_value().contains("production again"));
+    site.start(0, &[]);
+    site.put_and_restore(0, "production returns");
+}
+
+#[test]
+fn a_public_key_alone_does_not_promise_an_automatic_restore() {
+    let mut site = Site::new(1);
+    let (public, (_, key)) = (site.dir.path().join("public.key"), cetera_backup::generate_key());
+    std::fs::write(&public, key).expect("the directory is writable");
+    let (url, key_file) = (format!("--backup-url={}", site.url()), format!("--backup-key-file={}", public.display()));
+    site.start(0, &[&url, &key_file, "--backup-interval=100ms", "--backup-auto-restore"]);
+    assert_eq!(site.await_status(0, "has no private key"), Some(1));
+    site.member(0).await_log("took and verified a base backup");
+    await_page(&site.places[0], "/metrics", "cetera_backup_lag_entries 0\n");
+    await_page(&site.places[0], "/metrics", "cetera_backup_restorable 0");
+}
