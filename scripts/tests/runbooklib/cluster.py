@@ -1,14 +1,18 @@
 """Connects the documentation to a runbook's hosts, and checks the cluster that results."""
 
+import base64
 import copy
 import re
 import signal
 from collections.abc import Callable
 from pathlib import Path
 
-from .data import PASSWORDS, Client, Contents
+from .data import PASSWORDS, Client, Contents, encode
 from .hosts import Host, Programs, Site, eventually
 from .pages import Block, shows
+
+# The key that the operator reads after a recovery.
+KEY = "app/0"
 
 FENCING = re.compile("state of this member|fenced member|repair complete")
 CONFLICT = re.compile("different cluster history|no quorum within its cluster history")
@@ -33,14 +37,18 @@ class Procedure:
                 return block
         raise LookupError(f"{self.section} has no further block with `{keyword}`")
 
-    def run(self, keyword: str, *hosts: Host) -> None:
-        block = self.next(keyword)
+    def run(self, keyword: str, *hosts: Host) -> str:
+        """Runs the block on each host, and returns the output of its programs."""
+        block, output = self.next(keyword), ""
         for host in hosts:
             for command in block.commands():
                 for printed, edited in self.edits.items():
                     command.text = command.text.replace(printed, edited)
+                host.output = ""
                 host.run(command)
+                output += host.output
             block.used = True
+        return output
 
     def install(self, keyword: str, path: str, *hosts: Host) -> None:
         """Writes the block to a file on each host."""
@@ -89,12 +97,13 @@ class Cluster:
             "ETCDCTL_COMMAND_TIMEOUT": "20s",
         }
         usual_start = self.follow("manual-membership.md#bootstrap-a-cluster").next("cetera --name").commands()[0].text
-        host = Host(self.site, number, self.programs, environment, usual_start)
+        host = Host(self.site, number, self.programs, environment)
         self.hosts.append(host)
         steps = self.follow("cluster.md#set-up-the-shell")
         steps.run("NAME=", host)
-        host.variables.update(NAME=host.name, IP=host.ip)
+        host.variables.update(NAME=host.name, IP=host.ip, KEY=KEY)
         steps.run("FLAGS=", host)
+        host.configure(usual_start)
         return host
 
     def use_seed(self, seed: Path, contents: Contents) -> None:
@@ -113,12 +122,18 @@ class Cluster:
 
         def check() -> None:
             for host in hosts:
-                if not host.process or host.process.poll() is not None:
-                    raise ChildProcessError(f"{host.name} is not running")
+                host.check_running()
                 health = Client(host).request("/health")
                 assert health == {"health": str(not reason).lower(), "reason": reason}, f"{host.name}: {health}"
 
         eventually(check)
+
+    def check_data(self, steps: Procedure, host: Host) -> None:
+        """Runs the check that ends a recovery, and compares its output with the expected contents."""
+        lines = steps.run("--count-only", host).splitlines()
+        value = base64.b64decode(self.expected.keys[encode(KEY)]["value"]).decode()
+        for line in (f'"Revision" : {self.expected.revision}', f'"Count" : {len(self.expected.keys)}', KEY, value):
+            assert line in lines, f"the check in {steps.section} did not print `{line}`"
 
     def check_contents(self) -> None:
         for member in self.members:

@@ -1,9 +1,10 @@
 """Runs documented commands on simulated hosts, each with its own loopback address and scratch directory.
 
-Commands run as printed, apart from their addresses, ports and paths. `systemctl` is emulated as cluster.md and
-from-etcd.md define it. A command that could reach anything outside its runbook fails before it runs.
+Commands run as printed, apart from their addresses, ports, paths and accounts. `systemctl` is emulated with the units
+in units.py. A command that could reach anything outside its runbook fails before it runs.
 """
 
+import os
 import re
 import shutil
 import signal
@@ -16,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .pages import Command, shows
+from .units import ACCOUNTS, CETERA, ETCD, OWN_IDS, PACKAGING, UNITS, Unit, assignments, create_state_dir
 
 DEADLINE_S = 60
 
@@ -79,10 +81,11 @@ class Site:
     def confine(self, command: str) -> None:
         """Fails unless every address and path in the expanded `command` belongs to this site."""
         own_address = rf"(https?://)?{re.escape(self.network)}\d+:({self.client_port}|{self.peer_port})\b[\w/]*"
-        own_path = rf"{re.escape(str(self.root))}(/\w[\w.-]*)*"
+        own_path = rf"(file://)?{re.escape(str(self.root))}(/\w[\w.-]*)*"
         rest = re.sub(f"{own_address}|{own_path}", "OWN", command)
-        rest = re.sub(r" put /\S+| --exclude='[\w/*]+'", "", rest)  # a key, and a pattern for `tar`
-        rest = re.sub(rf"^sed -i\.orig({SUBSTITUTION})+", "sed", rest)
+        rest = re.sub(r" put /\S+| get app/\d+| --exclude='[\w/*]+'", "", rest)  # keys, and a pattern for `tar`
+        rest = re.sub(rf"^sed -i(\.orig({SUBSTITUTION})+| /\w+/d(?= ))", "sed", rest)
+        rest = re.sub(r"^chown -R \w+: ", "chown ", rest)
         stray = re.search(r"\S*([.:/~$`;|&]|localhost|--discovery-srv)\S*", rest)
         if stray:
             raise ValueError(f"`{stray[0]}` is not mapped to this runbook in: {command}")
@@ -100,7 +103,7 @@ class Site:
 class Host:
     """The machine that the documentation calls 10.0.0.N, with a shell and at most one background process."""
 
-    def __init__(self, site: Site, number: int, programs: Programs, environment: dict[str, str], unit: str) -> None:
+    def __init__(self, site: Site, number: int, programs: Programs, environment: dict[str, str]) -> None:
         self.site = site
         self.programs = programs
         self.name = f"m{number}"
@@ -109,16 +112,15 @@ class Host:
         self.log = self.root / "log"
         self.environment = dict(environment)
         self.variables: dict[str, str] = {}
-        # The command that `systemctl start` runs.
-        self.unit = unit
         # The PATH in which etcd's unit finds `etcd`, as of the last `systemctl daemon-reload`.
         self.etcd_unit_path = programs.etcd
         self.wal_dir: str | None = None
         self.process: subprocess.Popen[bytes] | None = None
         # The output of the last command.
         self.output = ""
-        for directory in (self.root / "var/lib", self.root / "wal", site.root / "backup"):
+        for directory in (self.root / "var/lib", self.root / "etc/default", self.root / "wal", site.root / "backup"):
             directory.mkdir(parents=True, exist_ok=True)
+        os.chown(self.root / "wal", *ACCOUNTS[CETERA.user])
         self.log.touch()
 
     def localize(self, text: str) -> str:
@@ -137,31 +139,73 @@ class Host:
         text = command.text
         if re.fullmatch("systemctl stop (cetera|etcd)", text):
             self.stop()
-        elif text == "systemctl start cetera":
-            self.start(self.unit)
         elif text == "systemctl daemon-reload":
             self.reload_etcd_unit()
-        elif re.fullmatch("systemctl (restart|start|start --no-block) etcd", text):
-            if "restart" in text:
+        elif job := re.fullmatch("systemctl (re)?start (--no-block )?(cetera|etcd)", text):
+            if job[1]:
                 self.stop()
-            self.start(self.unit, self.etcd_unit_path)
-        elif SERVER.match(text) or "make-mirror" in text:
-            if "--force-new-cluster" not in text:
-                self.unit = text
+            start = len(self.logged())
+            self.start_unit(UNITS[job[3]])
+            if job[3] == "cetera" and not job[2]:
+                self.await_log("ready to serve client requests", start)
+        elif SERVER.match(text):
+            self.start_unit(self.configure(text))
+        elif "make-mirror" in text:
             self.start(text)
+        elif any(
+            text.startswith(f"mv -T {it.data_dir} ") and not self.path(it.data_dir).exists() for it in UNITS.values()
+        ):
+            self.site.note(f"{self.name}: no data directory to move aside")
         elif quoted := re.fullmatch(r'(\w+)="(.*)"', text):
             self.variables[quoted[1]] = self.localize(quoted[2])
         elif re.fullmatch(r"(export )?(\w+=\S+ ?)+", text):
             scope = self.environment if text.startswith("export ") else self.variables
-            assignments = self.localize(text)
+            localized = self.localize(text)
             if scope is self.environment:
-                self.site.confine(assignments)
-            scope.update(re.findall(r"(\w+)=(\S+)", assignments))
+                self.site.confine(localized)
+            scope.update(re.findall(r"(\w+)=(\S+)", localized))
         else:
             self.execute(text)
             for line in command.output:
                 assert shows(self.output, self.localize(line)), f"`{text}` did not print `{line}`"
             self.discard_old_data()
+
+    def configure(self, command: str) -> Unit:
+        """Turns the flags of a server's command into the settings of its unit, as cluster.md tells the operator to."""
+        program, *words = self.localize(command).split()
+        unit, flags = UNITS[program], dict(zip(words[::2], words[1::2], strict=True))
+        assert Path(flags.pop("--data-dir")) == self.path(unit.data_dir), f"not the unit's data directory: {command}"
+        shutil.copy(PACKAGING / "cetera.default", self.path(unit.environment_file))
+        self.add_settings(unit, **{f"ETCD_{flag[2:].upper().replace('-', '_')}": it for flag, it in flags.items()})
+        return unit
+
+    def add_settings(self, unit: Unit, **settings: str) -> None:
+        with self.path(unit.environment_file).open("a", encoding="utf-8") as file:
+            file.writelines(f"{name}={value}\n" for name, value in settings.items())
+
+    def remove_settings(self, unit: Unit, prefix: str) -> None:
+        file = self.path(unit.environment_file)
+        file.write_text(re.sub(rf"(?m)^{prefix}.*\n", "", file.read_text(encoding="utf-8")), encoding="utf-8")
+
+    def settings(self, unit: Unit) -> dict[str, str]:
+        defaults = {"ETCD_DATA_DIR": self.localize(unit.data_dir)}
+        if self.wal_dir:
+            defaults["ETCD_WAL_DIR"] = self.localize(self.wal_dir)
+        return defaults | assignments(self.path(unit.environment_file).read_text(encoding="utf-8"))
+
+    @property
+    def is_auto(self) -> bool:
+        return self.settings(CETERA).get("ETCD_INITIAL_CLUSTER_STATE") == "auto"
+
+    def start_unit(self, unit: Unit = CETERA) -> None:
+        settings = self.settings(unit)
+        flags = (f"--{name.removeprefix('ETCD_').lower().replace('_', '-')}={it}" for name, it in settings.items())
+        equivalent = " ".join([unit.name, *flags])
+        self.site.confine(equivalent)
+        self.site.note(f"{self.name}: starting as {unit.user}: {equivalent}")
+        create_state_dir(self.path(unit.state_dir), unit.user)
+        path = self.etcd_unit_path if unit is ETCD else self.programs.cetera
+        self.spawn([unit.name], {**settings, "PATH": path}, ACCOUNTS[unit.user])
 
     def reload_etcd_unit(self) -> None:
         """Applies the drop-in file as systemd does: `ExecStart` adds a command, and an empty one clears the list."""
@@ -176,8 +220,10 @@ class Host:
         self.etcd_unit_path = installed[commands[0]]
 
     def prepare(self, text: str) -> list[str]:
-        if self.wal_dir and (SERVER.match(text) or "snapshot restore" in text):
+        if self.wal_dir and "snapshot restore" in text:
             text += f" --wal-dir {self.wal_dir}"
+        if self.wal_dir and text.startswith("chown ") and self.path(self.wal_dir).exists():
+            text += f" {self.wal_dir}"
         text = self.localize(text)
         self.site.confine(text)
         if "ETCDCTL_ENDPOINTS" not in self.environment:
@@ -185,6 +231,7 @@ class Host:
         if cancelled.is_set():
             raise InterruptedError
         self.site.note(f"{self.name}$ {text}")
+        text = re.sub(r"(?<=^chown -R )(\w+):", lambda user: "{}:{}".format(*ACCOUNTS[user[1]]), text)
         return ["/bin/sh", "-c", f"exec env {text}"]
 
     def execute(self, text: str) -> None:
@@ -211,7 +258,7 @@ class Host:
 
     def discard_old_data(self) -> None:
         """Deletes a data directory that was moved aside, and its WAL, so that the step can be repeated."""
-        for old in list(self.path("/var/lib/").glob("*.old")):
+        for old in filter(Path.exists, (self.path(f"{unit.data_dir}.old") for unit in UNITS.values())):
             shutil.rmtree(old)
             if self.wal_dir:
                 shutil.rmtree(self.path(self.wal_dir))
@@ -223,16 +270,37 @@ class Host:
         self.variables[variable] = match[1]
 
     def start(self, text: str, path: str | None = None) -> None:
+        self.spawn(self.prepare(text), {"PATH": path or self.environment["PATH"]}, OWN_IDS)
+
+    def spawn(self, arguments: list[str], environment: dict[str, str], ids: tuple[int, int]) -> None:
         assert self.process is None, f"{self.name} is already running"
+        if cancelled.is_set():
+            raise InterruptedError
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
-                self.prepare(text),
+                arguments,
                 cwd=self.root,
-                env={**self.environment, "PATH": path or self.environment["PATH"]},
+                env=self.environment | environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
+                user=ids[0],
+                group=ids[1],
+                extra_groups=None if ids == OWN_IDS else [],
             )
+
+    def check_running(self) -> None:
+        if not self.process or self.process.poll() is not None:
+            raise ChildProcessError(f"{self.name} is not running")
+
+    def await_log(self, text: str, start: int = 0) -> None:
+        """Waits until the running process has logged `text` after the offset `start`."""
+
+        def check() -> None:
+            self.check_running()
+            assert text in self.logged()[start:], f"{self.name} did not log `{text}`"
+
+        eventually(check)
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
         if self.process:

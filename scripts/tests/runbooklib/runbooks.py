@@ -1,6 +1,7 @@
 """Defines the runbooks. Each one follows sections of the documentation and leaves a running cluster."""
 
 import json
+import os
 import shutil
 import signal
 from collections.abc import Callable
@@ -10,12 +11,16 @@ from . import kubeadm
 from .cluster import CONFLICT, FENCING, Cluster, Procedure
 from .data import Client, Json, encode, populate
 from .hosts import DEADLINE_S, DROP_IN, Host, eventually
+from .pages import Command
+from .units import ACCOUNTS, CETERA, ETCD, Unit, assignments
 
 BOOTSTRAP = "manual-membership.md#bootstrap-a-cluster"
 SAVE = "backup.md#save-a-snapshot"
 RESTORE = "recovery.md#restore-a-cluster-from-a-snapshot"
 COPY = "recovery.md#restore-a-cluster-from-a-copy"
-FORCE = "recovery.md#recover-from-the-loss-of-a-majority"
+STOPPED = "recovery.md#restore-from-a-stopped-member"
+FORCE = "recovery.md#force-a-new-cluster-without-auto"
+FORCE_AUTO = "recovery.md#force-a-new-cluster-with-auto"
 SALVAGE = "recovery.md#salvage-a-quarantined-state-or-a-stopped-member"
 RESOLVE = "recovery.md#resolve-a-history-conflict"
 PREFLIGHT = "from-etcd.md#check-the-cluster"
@@ -26,7 +31,10 @@ KUBEADM = "from-etcd.md#swap-members-under-kubeadm"
 INITIAL_CLUSTER = "--initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380"
 ONE_MEMBER = {INITIAL_CLUSTER: "--initial-cluster $NAME=http://$IP:2380"}
 BUMP = {"--data-dir": "--bump-revision 1000000000 --mark-compacted --data-dir"}
-AS_ETCD = {"cetera": "etcd"}
+MIGRATING = {"cetera status --wait 1m": "cetera migrate status --wait"}
+AS_ETCD = {**MIGRATING, CETERA.data_dir: ETCD.data_dir, " cetera": " etcd"}
+
+DATA = CETERA.data_dir
 
 # Sections whose blocks cannot run on one machine without root.
 NOT_RUN = {
@@ -52,7 +60,7 @@ def publish(cluster: Cluster, snapshot: Path) -> None:
 def restore(cluster: Cluster, *hosts: Host, edits: dict[str, str] | None = None) -> Procedure:
     """Restores and starts the hosts, without waiting for them."""
     steps = cluster.follow(RESTORE, edits)
-    steps.run("mv ", *(host for host in hosts if host.path("/var/lib/cetera").exists()))
+    steps.run("mv ", *hosts)
     steps.run("snapshot restore", *hosts)
     steps.run("systemctl start", *hosts)
     return steps
@@ -63,21 +71,47 @@ def restore_all(cluster: Cluster, snapshot: Path | None = None, edits: dict[str,
         publish(cluster, snapshot)
     steps = restore(cluster, *cluster.members, edits=edits)
     cluster.await_health(*cluster.members)
-    steps.run("endpoint health", cluster.members[0])
+    cluster.check_data(steps, cluster.members[0])
 
 
-def replace(cluster: Cluster, host: Host, edits: dict[str, str] | None = None) -> None:
-    steps = cluster.follow("recovery.md#replace-a-member", edits)
-    steps.run("member list", host)
-    host.read_output("ID", rf"(\w+), started, {host.name},")
-    steps.run("member remove", host)
-    if edits == AS_ETCD or host.path("/var/lib/cetera").exists():
-        steps.run("mv ", host)
-    add_member(cluster, host, edits)
+def use_auto(cluster: Cluster, **settings: str) -> None:
+    for member in cluster.members:
+        member.add_settings(CETERA, ETCD_INITIAL_CLUSTER_STATE="auto", **settings)
 
 
-def start_learner(cluster: Cluster, host: Host, edits: dict[str, str] | None = None) -> Procedure:
-    steps = cluster.follow("manual-membership.md#add-a-member", edits)
+def replace(cluster: Cluster, host: Host, unit: Unit = CETERA) -> None:
+    was_etcd = host.environment["PATH"] == cluster.programs.etcd
+    steps = cluster.follow("recovery.md#replace-a-member", AS_ETCD if unit is ETCD else MIGRATING if was_etcd else {})
+    steps.run("mv ", host)
+    if host.is_auto:
+        steps.run("systemctl start", host)
+    else:
+        steps.run("member list", host)
+        host.read_output("ID", rf"(\w+), started, {host.name},")
+        admit(steps, host, unit)
+    cluster.await_health(host)
+    cluster.check_data(steps, host)
+
+
+def admit(steps: Procedure, host: Host, unit: Unit = CETERA) -> None:
+    """Adds a learner, starts it with the printed settings, and promotes it."""
+    steps.run("member add", host)
+    host.read_output("ID", r"Member +(\w+) added")
+    if not host.is_auto:
+        host.remove_settings(unit, "ETCD_DISCOVERY_")
+        host.add_settings(unit, **assignments(host.output))
+    steps.run("member promote", host)
+
+
+def grow(cluster: Cluster, *hosts: Host) -> None:
+    """Adds the hosts to a cluster of one member, without `auto`."""
+    for host in hosts:
+        admit(cluster.follow(FORCE), host)
+    cluster.check_data(cluster.follow(FORCE), hosts[-1])
+
+
+def start_learner(cluster: Cluster, host: Host) -> Procedure:
+    steps = cluster.follow("manual-membership.md#add-a-member")
     steps.run("member add", host)
     host.read_output("ID", r"Member +(\w+) added")
     host.read_output("MEMBERS", 'ETCD_INITIAL_CLUSTER="(.*)"')
@@ -85,33 +119,19 @@ def start_learner(cluster: Cluster, host: Host, edits: dict[str, str] | None = N
     return steps
 
 
-def add_member(cluster: Cluster, host: Host, edits: dict[str, str] | None = None) -> None:
-    start_learner(cluster, host, edits).run("member promote", host)
-    cluster.await_health(host)
-
-
-def force_new_cluster(cluster: Cluster, host: Host) -> None:
-    steps = cluster.follow(FORCE)
-    start = len(host.logged())
-    steps.run("--force-new-cluster", host)
-
-    def is_ready() -> None:
-        assert "ready to serve client requests" in host.logged()[start:]
-
-    eventually(is_ready)
-    host.stop(signal.SIGINT)
-    steps.run("systemctl start", host)
+def assert_not_forcing(host: Host) -> None:
+    assert "ETCD_FORCE_NEW_CLUSTER" not in host.settings(CETERA), f"{host.name} would be forced at every start"
 
 
 def lose_disk(host: Host) -> None:
     host.stop(signal.SIGKILL)
-    shutil.rmtree(host.path("/var/lib/cetera"))
+    shutil.rmtree(host.path(DATA))
 
 
 def start_standalone_server(cluster: Cluster) -> Host:
     host = cluster.add_host(9)
     del host.environment["ETCDCTL_USER"]
-    host.start("cetera --name $NAME --data-dir /var/lib/cetera $FLAGS")
+    host.run(Command(f"cetera --name $NAME --data-dir {DATA} $FLAGS"))
     cluster.await_health(host)
     return host
 
@@ -152,6 +172,11 @@ def rolling_restart(cluster: Cluster) -> None:
     for member in cluster.members:
         cluster.follow("cluster.md#restart-or-upgrade-the-members").run("systemctl stop", member)
         cluster.write(f"after the restart of {member.name}")
+    for member in cluster.members:
+        member.stop(signal.SIGKILL)
+    steps = cluster.follow("recovery.md#restart-the-members")
+    steps.run("systemctl start", *cluster.members)
+    cluster.check_data(steps, cluster.members[0])
 
 
 @runbook
@@ -167,7 +192,8 @@ def replace_after_disk_loss(cluster: Cluster) -> None:
 def add_and_promote_learner(cluster: Cluster) -> None:
     restore_all(cluster, cluster.seed)
     cluster.members.append(cluster.add_host(4))
-    add_member(cluster, cluster.members[3])
+    start_learner(cluster, cluster.members[3]).run("member promote", cluster.members[3])
+    cluster.await_health(cluster.members[3])
 
 
 @runbook
@@ -178,10 +204,60 @@ def loss_of_majority(cluster: Cluster) -> None:
     m1, m2, m3 = cluster.members
     lose_disk(m1)
     lose_disk(m3)
-    cluster.follow(FORCE).run("snapshot status", m2)
-    force_new_cluster(cluster, m2)
-    add_member(cluster, m1)
-    add_member(cluster, m3)
+    steps = cluster.follow(FORCE)
+    steps.run("snapshot status", m2)
+    steps.run("FORCE_NEW_CLUSTER", m2)
+    assert_not_forcing(m2)
+    grow(cluster, m1, m3)
+
+
+@runbook
+def force_with_auto_and_undo(cluster: Cluster) -> None:
+    use_auto(cluster)
+    restore_all(cluster, cluster.seed)
+    cluster.write("before the outage")
+    cluster.check_states()
+    m1, *dropped = cluster.members
+    for host in dropped:
+        host.stop(signal.SIGKILL)
+    # The member ignores the request for as long as it has a leader.
+    eventually(lambda: assert_no_leader(m1))
+    cluster.follow(FORCE_AUTO).run("touch", m1)
+    m1.await_log("forcing restart member")
+    cluster.await_health(m1)
+    Client(m1, "root").put("after the mistake", "is lost")
+    for host in dropped:
+        host.start_unit()
+    cluster.follow("recovery.md#recover-a-superseded-member").await_log("outdated", *dropped)
+
+    steps = cluster.follow("recovery.md#undo-a-forced-recovery")
+    steps.run("mv ", m1)
+    steps.run("systemctl restart", *dropped)
+    cluster.await_health(*dropped, reason="CLUSTER HISTORY CONFLICT")
+    steps.run("touch", *dropped)
+
+    def find_forced() -> Host:
+        forced = [host for host in dropped if "forcing restart member" in host.logged()]
+        assert len(forced) == 1, f"{len(forced)} members were forced"
+        return forced[0]
+
+    eventually(find_forced)
+    others = [host for host in cluster.members if host is not find_forced()]
+    cluster.follow(FORCE_AUTO).run("mv ", *others)
+    for host in others:
+        steps = cluster.follow(FORCE_AUTO)
+        start = len(host.logged())
+        steps.run("member add", host)
+        host.await_log("ready to serve client requests", start)
+        host.execute("etcdctl member list")
+        host.read_output("ID", rf"(\w+), started, {host.name},")
+        steps.run("member promote", host)
+    cluster.check_data(steps, m1)
+    cluster.accept_logged(CONFLICT, *cluster.members)
+
+
+def assert_no_leader(host: Host) -> None:
+    assert Client(host).request("/health")["reason"] == "RAFT NO LEADER"
 
 
 def provoke_conflict(cluster: Cluster, *restored: Host) -> None:
@@ -208,6 +284,7 @@ def conflict_keep_majority(cluster: Cluster) -> None:
     m3.environment["ETCDCTL_ENDPOINTS"] = m3.localize("10.0.0.1:2379,10.0.0.2:2379")
     replace(cluster, m3)
     m3.environment["ETCDCTL_ENDPOINTS"] = all_endpoints
+    cluster.check_data(cluster.follow(RESOLVE), m3)
     cluster.accept_logged(CONFLICT, *cluster.members)
 
 
@@ -215,11 +292,13 @@ def conflict_keep_majority(cluster: Cluster) -> None:
 def conflict_keep_minority(cluster: Cluster) -> None:
     m1, m2, m3 = cluster.members
     provoke_conflict(cluster, m1, m2)
-    for member in cluster.members:
-        member.stop()
+    steps = cluster.follow(STOPPED)
+    steps.run("snapshot status", *cluster.members)
     cluster.accept_logged(CONFLICT, *cluster.members)
-    cluster.follow(SALVAGE).run("salvage /var/lib/cetera /", m3)
-    restore_all(cluster, m3.path("/backup/salvaged.db"))
+    steps.run("snapshot salvage", m3)
+    steps.run("snapshot restore", *cluster.members)
+    steps.run("systemctl start", *cluster.members)
+    cluster.check_data(steps, m1)
 
 
 # Taking and restoring backups.
@@ -243,17 +322,58 @@ def save_and_restore(cluster: Cluster) -> None:
 @runbook
 def restore_with_bumped_revision(cluster: Cluster) -> None:
     save(cluster)
-    restore_all(cluster, edits=BUMP)
     cluster.expected.revision += 1_000_000_000
     cluster.expected.drop_history()
+    restore_all(cluster, edits=BUMP)
+
+
+@runbook
+def restore_from_archive_with_auto(cluster: Cluster) -> None:
+    m1 = cluster.members[0]
+    archive = m1.path("/backup/archive")
+    archive.mkdir()
+    os.chown(archive, *ACCOUNTS[CETERA.user])
+    use_auto(
+        cluster, ETCD_BACKUP_URL=f"file://{archive}", ETCD_BACKUP_INTERVAL="500ms", ETCD_BACKUP_AUTO_RESTORE="true"
+    )
+    restore_all(cluster, cluster.seed)
+    cluster.write("before the loss")
+    eventually(lambda: assert_archived(cluster), interval_s=1)
+    steps = cluster.follow(RESTORE)
+    steps.run("mv ", *cluster.members)
+    steps.run("systemctl start", *cluster.members)
+    cluster.await_health(*cluster.members)
+    cluster.expected.revision += 1_000_000_000
+    cluster.expected.drop_history()
+    cluster.check_data(steps, m1)
+
+
+def assert_archived(cluster: Cluster) -> None:
+    host = cluster.members[0]
+    host.execute(f"cetera backup list file://{host.path('/backup/archive')}")
+    assert f" to {cluster.expected.revision}," in host.output, host.output
 
 
 @runbook
 def restore_one_and_grow(cluster: Cluster) -> None:
+    m1 = cluster.members[0]
     publish(cluster, cluster.seed)
-    restore(cluster, cluster.members[0], edits=ONE_MEMBER).run("endpoint health", cluster.members[0])
-    for member in cluster.members[1:]:
-        add_member(cluster, member)
+    restore(cluster, m1, edits=ONE_MEMBER)
+    cluster.await_health(m1)
+    # Repeat the restore with the last copy of the data, which is in the running member's open files.
+    cluster.write("before the deletion")
+    # A member that has lost its directory cannot log a client in.
+    Client(m1, "root").call("auth/disable")
+    shutil.rmtree(m1.path(DATA))
+    cluster.await_health(m1, reason="DATA DIRECTORY LOST")
+    steps = cluster.follow("recovery.md#recover-from-a-lost-data-directory")
+    steps.run("curl", m1)
+    steps.run("snapshot save", m1)
+    restore(cluster, m1, edits=ONE_MEMBER)
+    cluster.await_health(m1)
+    Client(m1).call("auth/enable")
+    grow(cluster, *cluster.members[1:])
+    cluster.check_data(steps, m1)
 
 
 @runbook
@@ -263,25 +383,25 @@ def restore_from_stopped_member(cluster: Cluster) -> None:
     cluster.write("before the crash")
     cluster.check_states()
     m1.stop(signal.SIGKILL)
-    cluster.follow(FORCE).run("snapshot status", *cluster.members)
-    m1.path("/var/lib/cetera/member").rename(m1.path("/var/lib/cetera/member.old"))
-    steps = cluster.follow(RESTORE, {**ONE_MEMBER, "/backup/snapshot.db": "/var/lib/cetera/member.old"})
-    for keyword in ("snapshot restore", "systemctl start", "endpoint health"):
-        steps.run(keyword, m1)
+    cluster.follow(STOPPED).run("snapshot status", *cluster.members)
+    m1.path(f"{DATA}/member").rename(m1.path(f"{DATA}/member.old"))
+    steps = cluster.follow(RESTORE, {**ONE_MEMBER, "/backup/snapshot.db": f"{DATA}/member.old"})
+    steps.run("snapshot restore", m1)
+    steps.run("systemctl start", m1)
+    cluster.await_health(m1)
     # Repeat the restore with a separate WAL.
     m1.stop()
-    shutil.rmtree(m1.path("/var/lib/cetera/member.old"))
+    shutil.rmtree(m1.path(f"{DATA}/member.old"))
     m1.wal_dir = "/wal/cetera"
-    m1.path("/var/lib/cetera/member/wal").rename(m1.path(m1.wal_dir))
-    m1.start(m1.unit)
+    m1.path(f"{DATA}/member/wal").rename(m1.path(m1.wal_dir))
+    m1.start_unit()
     cluster.await_health(m1)
     m1.stop()
-    cluster.follow(SALVAGE).run("salvage /var/lib/cetera /", m1)
+    cluster.follow(SALVAGE).run(f"salvage {DATA} /", m1)
     publish(cluster, m1.path("/backup/salvaged.db"))
-    restore(cluster, m1, edits=ONE_MEMBER).run("endpoint health", m1)
-    for member in cluster.members[1:]:
-        shutil.rmtree(member.path("/var/lib/cetera/member"))
-        add_member(cluster, member)
+    restore(cluster, m1, edits=ONE_MEMBER)
+    cluster.await_health(m1)
+    grow(cluster, *cluster.members[1:])
 
 
 def copy_member(cluster: Cluster) -> None:
@@ -294,34 +414,50 @@ def copy_member(cluster: Cluster) -> None:
     steps.run("tar -tzf", cluster.members[1])
 
 
-@runbook
-def cold_copy(cluster: Cluster) -> None:
+def start_on_copy(cluster: Cluster) -> None:
+    """Forces a new cluster on m1, from a copy of m2."""
     m1 = cluster.members[0]
     copy_member(cluster)
     Client(m1, "root").put("after the copy", "is lost")
-    cluster.follow(RESTORE).run("mv ", *cluster.members)
     steps = cluster.follow(COPY)
+    steps.run("mv ", *cluster.members)
     steps.run("tar ", m1)
     if m1.wal_dir:
         steps.run("/wal/restored", m1)
         m1.wal_dir = "/wal/restored"
-    force_new_cluster(cluster, m1)
-    m1.execute("etcdctl member list")
+    steps.run("FORCE_NEW_CLUSTER", m1)
+    assert_not_forcing(m1)
     m1.read_output("ID", r"(\w+), started, m1,")
     steps.run("member update", m1)
-    for member in cluster.members[1:]:
-        add_member(cluster, member)
+
+
+@runbook
+def cold_copy_with_auto(cluster: Cluster) -> None:
+    m1, m2, m3 = cluster.members
+    use_auto(cluster)
+    start_on_copy(cluster)
+    admit(cluster.follow(COPY), m2)
+    # Without authentication, a member joins by itself.
+    Client(m1, "root").call("auth/disable")
+    steps = cluster.follow(COPY)
+    steps.run("--no-block", m3)
+    cluster.await_health(m3)
+    cluster.check_data(steps, m3)
+    Client(m1).call("auth/enable")
 
 
 @runbook
 def cold_copy_with_wal_dir(cluster: Cluster) -> None:
     for member in cluster.members:
         member.wal_dir = "/wal/cetera"
-    cold_copy(cluster)
+    start_on_copy(cluster)
+    for member in cluster.members[1:]:
+        admit(cluster.follow(COPY), member)
+    cluster.check_data(cluster.follow(COPY), cluster.members[0])
     m3 = cluster.members[2]
     cluster.follow("cluster.md#move-a-data-directory-or-a-wal").run("mv ", m3)
     m3.wal_dir = "/wal/moved"
-    m3.start(m3.unit)
+    m3.start_unit()
     cluster.await_health(*cluster.members)
 
 
@@ -333,11 +469,12 @@ def replace_after_rollback(cluster: Cluster) -> None:
     cluster.check_states()
     cluster.follow(RESTORE).run("mv ", m2)
     cluster.follow(COPY).run("tar ", m2)
-    m2.start(m2.unit)
+    m2.start_unit()
     cluster.follow("recovery.md#never-roll-back-a-single-member").await_log("acknowledged entry", m2)
     assert m2.process and m2.process.wait(DEADLINE_S) != 0
     m2.process = None
     replace(cluster, m2)
+    cluster.check_data(cluster.follow("recovery.md#recover-from-reverted-disks"), m2)
 
 
 @runbook
@@ -348,7 +485,7 @@ def salvage_quarantined_state(cluster: Cluster) -> None:
     cluster.write("intact")
     cluster.check_states()
     client = Client(m1, "root")
-    for segment in m1.path("/var/lib/cetera/member").glob("log*/segment-*"):
+    for segment in m1.path(f"{DATA}/member").glob("log*/segment-*"):
         with segment.open("r+b") as file:
             offset = file.read(1 << 20).find(b"a value that the disk damages")
             if offset >= 0:
@@ -362,6 +499,7 @@ def salvage_quarantined_state(cluster: Cluster) -> None:
     eventually(is_repaired)
     cluster.await_health(m1)
     cluster.check_contents()
+    cluster.check_data(cluster.follow("recovery.md#recover-a-fenced-member"), m1)
     cluster.accept_logged(FENCING, m1)
     cluster.follow(SALVAGE).run("wrong-state", m1)
     # The WAL still has the damaged write, so the snapshot must be complete.
@@ -396,7 +534,7 @@ def restore_with_etcdutl(cluster: Cluster) -> None:
     for host in cluster.members:
         # etcd's check rejects membership changes for five seconds after each restart.
         host.environment.update(PATH=cluster.programs.etcd, ETCD_STRICT_RECONFIG_CHECK="false")
-        host.unit = "etcd --name $NAME --data-dir /var/lib/etcd $FLAGS"
+        host.configure(f"etcd --name $NAME --data-dir {ETCD.data_dir} $FLAGS")
     edits = {**AS_ETCD, "http:": f"{cluster.site.scheme}:"}
     cluster.follow(RESTORE, edits).run("snapshot restore", *cluster.members)
 
@@ -404,7 +542,7 @@ def restore_with_etcdutl(cluster: Cluster) -> None:
 def start_etcd(cluster: Cluster) -> None:
     restore_with_etcdutl(cluster)
     for host in cluster.members:
-        host.start(host.unit)
+        host.start_unit(ETCD)
     cluster.await_health(*cluster.members)
     cluster.write("written to etcd")
 
@@ -494,13 +632,14 @@ def rehearse_migrate_and_go_back(cluster: Cluster) -> None:
     steps = cluster.follow("from-etcd.md#rehearse-with-a-learner")
     steps.run("migrate status", learner)
     steps.run("member remove", learner)
-    shutil.rmtree(learner.path("/var/lib/cetera"))
+    shutil.rmtree(learner.path(DATA))
 
     start_all_as_cetera(cluster).run("migrate status", cluster.members[0])
     migration_status(cluster, "migrating", *cluster.members)
     for host in cluster.members:
         cluster.write(f"before {host.name} goes back")
-        replace(cluster, host, AS_ETCD)
+        host.etcd_unit_path = cluster.programs.etcd
+        replace(cluster, host, ETCD)
         cluster.follow("from-etcd.md#before-finalizing").run("migrate status", host)
     migration_status(cluster, "not_started")
 
@@ -519,5 +658,5 @@ def stock_restore_and_back(cluster: Cluster) -> None:
     for keyword in ("mv ", "snapshot restore", "systemctl start"):
         steps.run(keyword, *cluster.members)
     cluster.await_health(*cluster.members)
-    steps.run("endpoint health", cluster.members[0])
+    cluster.check_data(steps, cluster.members[0])
     migration_status(cluster, "not_started")
