@@ -101,6 +101,7 @@ impl Catalog {
     pub fn load(store: &dyn Store, number: u32, timeline: Timeline) -> Result<Self, Error> {
         let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
         let foreign = |path: &str| Error::corrupt(path, "it belongs to another cluster or timeline");
+        let is_owner = succession::is_owner(store, number, &timeline)?;
         // Read the head first, so that the listing includes everything that it describes.
         let last_head = last_head(store, number, 0, true)?;
         let path = layout::current_head(number, last_head);
@@ -136,7 +137,6 @@ impl Catalog {
             problems.extend(lost.as_ref().map(|path| Error::corrupt(path, "it is missing or has the wrong size")));
             lost.is_none()
         });
-        let is_owner = succession::is_owner(store, number, &timeline)?;
         Ok(Self {
             number,
             timeline,

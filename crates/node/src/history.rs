@@ -95,6 +95,11 @@ impl History {
         self.id == Self::ETCD.id
     }
 
+    /// Returns whether no other cluster has this history. All clusters of etcd, and all of older releases, share one.
+    pub fn is_unique(self) -> bool {
+        self.is_decided() && !self.is_legacy() && !self.is_from_etcd()
+    }
+
     /// Returns whether the log starts from a restored snapshot.
     pub fn is_restored(self) -> bool {
         self.has_known_origin() && self.origin != EMPTY_ORIGIN

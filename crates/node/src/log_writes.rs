@@ -114,7 +114,9 @@ impl LogWrites {
 
     /// Discounts time in which the node did not run, and so could not learn that a sync had ended.
     pub(crate) fn exclude(&mut self, paused_ms: u64) {
-        self.since_ms += paused_ms;
+        if !self.in_flight.is_empty() {
+            self.since_ms += paused_ms;
+        }
     }
 
     /// Returns the age of the oldest unsynced write with entries after `index`, or 0 if there is none.

@@ -36,13 +36,9 @@ pub struct Patience {
 }
 
 impl Patience {
-    /// Returns the server's waits. Members redial a peer every 200 ms.
-    pub fn usual(election_ms: u64, accepts_peers: bool, has_archive: bool) -> Self {
-        Self {
-            callers_ms: if accepts_peers { 250 } else { 0 },
-            voters_ms: 2 * election_ms,
-            archive_ms: has_archive.then_some(5_000),
-        }
+    /// Returns the server's waits. Members redial a peer every 200 ms, and a sole voter waits for `redials` of those.
+    pub fn usual(election_ms: u64, redials: u64, has_archive: bool) -> Self {
+        Self { callers_ms: 250 * redials, voters_ms: 2 * election_ms, archive_ms: has_archive.then_some(5_000) }
     }
 }
 

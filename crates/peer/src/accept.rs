@@ -342,8 +342,10 @@ fn check_cluster(headers: &HeaderMap, is_for_me: bool, net: &Rc<Net>) -> Result<
         return Err((StatusCode::PRECONDITION_FAILED, "cluster ID mismatch\n"));
     }
     let from = u64::from_str_radix(value("x-server-from"), 16);
+    // A caller of the same history shows an old copy instead of a duplicate, and the node deals with that.
+    let is_kin = net.history().is_unique() && History::parse(value(HISTORY_HEADER)) == Some(net.history());
     // This status makes the caller retry soon, so it also reaches this member in time after a restart.
-    if is_for_me && from.as_ref().is_ok_and(|from| net.check_caller(*from)) {
+    if is_for_me && !is_kin && from.as_ref().is_ok_and(|from| net.check_caller(*from)) {
         return Err((StatusCode::SERVICE_UNAVAILABLE, "stopping\n"));
     }
     if !net.takes_peers() {

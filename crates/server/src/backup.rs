@@ -16,6 +16,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cetera_archive::archiver::{Archiver, Options};
+use cetera_archive::status::Failure;
 use cetera_config::Config;
 use cetera_config::{flags, urls};
 use cetera_log as log;
@@ -109,7 +110,7 @@ impl Backup {
             return;
         }
         let (sender, receiver) = mpsc::channel();
-        let flush = move |backup: &Backup| drop(sender.send(backup.archiver.flush()));
+        let flush = move |backup: &Backup| drop(sender.send(backup.flush()));
         let result = self.spawn("cetera-flush", flush).and_then(|()| {
             let flushed = receiver.recv_timeout(FINAL_UPLOAD_TIMEOUT).map_err(|_| "the upload took too long")?;
             flushed.map_err(|failure| failure.message)
@@ -125,6 +126,19 @@ impl Backup {
                 "error" = error
             ),
         }
+    }
+
+    fn flush(&self) -> Result<(), Failure> {
+        // A member that has only just started may still have to compare its log with the archive.
+        let awaits_archive = || self.node.published().history.awaits_archive;
+        if awaits_archive() {
+            self.archiver.sync();
+            let deadline = Instant::now() + FINAL_UPLOAD_TIMEOUT / 4;
+            while awaits_archive() && Instant::now() < deadline {
+                self.node.wait_for_end(POLL_INTERVAL / 10);
+            }
+        }
+        self.archiver.flush()
     }
 
     fn spawn(&self, name: &str, work: impl FnOnce(&Backup) + Send + 'static) -> Result<(), String> {

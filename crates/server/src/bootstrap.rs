@@ -167,7 +167,7 @@ pub(crate) fn start_with(
         log: RevLogOptions { segment_bytes: machine.log_segment_bytes },
         nospace_clear_below: config.nospace_alarm_clears.then(|| nospace_clear_below(config.quota_bytes)),
         unarchived: config.backup.is_some().then(unarchived_at_start),
-        patience: Patience::usual(config.election_ms, !config.listen_peer.is_empty(), config.backup.is_some()),
+        patience: Patience::usual(config.election_ms, awaited_redials(config), config.backup.is_some()),
         quota_bytes: config.quota_bytes,
         ..Start::default()
     };
@@ -335,6 +335,11 @@ fn wal_bytes_max() -> u64 {
     let WalOptions { segment_bytes, max_bytes, .. } = WalOptions::default();
     let segments = crate::metrics::process::fd_limit().unwrap_or(u64::MAX) / 4;
     segments.saturating_mul(segment_bytes).clamp(max_bytes / 4, max_bytes)
+}
+
+/// Returns how many redials a sole voter waits for. With `auto`, its cluster may have grown without an operator.
+fn awaited_redials(config: &Config) -> u64 {
+    if config.is_auto() { 4 } else { u64::from(!config.listen_peer.is_empty()) }
 }
 
 /// Returns the log to retain for the backup until the archive's position and the free disk space are known.

@@ -274,7 +274,7 @@ impl Host {
                 backup.draw_flags(self.index).then_some(Unarchived { after: 0, max_bytes: backup.log_bytes });
             core.trace.say(core.now_us, &self.name(), || format!("BACKUP flags: {:?}", backup.flags[self.index]));
         }
-        wanted.patience = Patience::usual(options.election_ms, true, wanted.unarchived.is_some());
+        wanted.patience = Patience::usual(options.election_ms, 1, wanted.unarchived.is_some());
         if let Some(backup) = &core.backup {
             // The simulated store can be far slower than a real one, and a timeout would excuse serving old data.
             wanted.patience.archive_ms = wanted.patience.archive_ms.map(|ms| ms + 30 * backup.delay_max_us() / 1_000);

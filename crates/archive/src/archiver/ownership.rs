@@ -15,7 +15,7 @@ use crate::records::{self, Cause, Earlier, FORMAT, Head, Hex, Owner, Timeline};
 use crate::succession::{self, Claim, Succession, silence_ms};
 use crate::{Error, Store, catalog, layout};
 
-/// How often a leader compares the timelines, unless a takeover is in progress. That takes about seven requests.
+/// How often a leader compares the timelines, unless a takeover is in progress. That takes four requests or more.
 const REVIEW_INTERVAL_MS: u64 = 15_000;
 
 /// The leader's progress. Its times are elapsed times.

@@ -7,9 +7,10 @@ use crate::catalog::{Base, Catalog};
 use crate::chunk::Chunk;
 use crate::layout::{self, ChunkName};
 
-/// Each scrub lists every chunk after the newest base, but reads only this many, or this much.
-const READ_CHUNKS_MAX: usize = 64;
-const READ_BYTES_MAX: u64 = 16 << 20;
+/// Each scrub lists every chunk after the newest base, but reads at most this many, and this much on average.
+/// Stores charge for both.
+const READ_CHUNKS_MAX: usize = 32;
+const READ_BYTES: u64 = 512 << 10;
 
 #[derive(Default)]
 pub(super) struct Scrub {
@@ -17,6 +18,8 @@ pub(super) struct Scrub {
     first: u64,
     /// The last chunk that was read. The reads start over when they reach the end.
     cursor: Option<ChunkName>,
+    /// The bytes that were read and that no scrub's allowance has covered yet.
+    overdrawn: u64,
     /// The chunks that are listed, but corrupt.
     damaged: Vec<ChunkName>,
 }
@@ -47,13 +50,14 @@ impl Archiver {
         let mut chunks: Vec<(ChunkName, u64)> =
             listed.iter().filter_map(|it| Some((ChunkName::parse(tenure.number, &it.path)?, it.bytes))).collect();
         chunks.retain(|(name, _)| name.last > base.name.index && !scrub.damaged.contains(name));
-        let (mut bytes, next) = (0, chunks.partition_point(|(name, _)| Some(*name) <= scrub.cursor));
+        let next = chunks.partition_point(|(name, _)| Some(*name) <= scrub.cursor);
+        scrub.overdrawn = scrub.overdrawn.saturating_sub(READ_BYTES);
         for (name, size) in chunks[next..].iter().chain(&chunks[..next]).take(READ_CHUNKS_MAX) {
-            if bytes >= READ_BYTES_MAX || self.is_stopped() {
+            if scrub.overdrawn >= READ_BYTES || self.is_stopped() {
                 break;
             }
             let is_intact = Chunk::find(&*self.store, tenure.id(), *name)?.is_some();
-            (bytes, scrub.cursor) = (bytes + size, Some(*name));
+            (scrub.overdrawn, scrub.cursor) = (scrub.overdrawn + size, Some(*name));
             if !is_intact {
                 scrub.damaged.push(*name);
                 return Ok(false);

@@ -16,8 +16,10 @@ use crate::store::{StoreError, StoreErrorKind};
 
 /// Notices are rare, so this limit matters only if the caller never takes them.
 const NOTICES_MAX: usize = 64;
-/// The lag, beyond two intervals, at which the latest state no longer counts as restorable.
-const OVERDUE_MS: u64 = 30_000;
+/// The lag, beyond two intervals, at which the latest state no longer counts as restorable, if the member sees a failure.
+const FAILING_LAG_MS: u64 = 30_000;
+/// The same without a failure. Alerts on the lag apply only to a restorable backup, so they must have time to fire.
+const SLOW_LAG_MS: u64 = 600_000;
 
 /// The operations that fail and recover independently, in the order in which their failures are reported.
 #[derive(Copy, Clone, Debug)]
@@ -188,16 +190,18 @@ impl Shared {
         let (lag_entries, lag_ms) = self.marks.lag(published.applied_index, self.clock);
         // The leader may know of a loss that it cannot record in the head.
         let is_broken = self.tenure.as_ref().is_some_and(|tenure| tenure.restorable_from.is_none());
+        let failure = self.failures.iter().flatten().next().cloned();
+        let allowed_ms = if failure.is_some() { FAILING_LAG_MS } else { SLOW_LAG_MS };
         Status {
             archiving: self.tenure.as_ref().is_some_and(|tenure| tenure.holds(published)),
             timeline: self.timeline.map(|(number, _)| number),
             head: self.head.clone().map(|head| Head { restorable: head.restorable && !is_broken, ..head }),
             lag_entries,
             lag_ms,
-            failure: self.failures.iter().flatten().next().cloned(),
+            failure,
             errors: self.errors,
             uploaded_bytes: self.uploaded_bytes,
-            is_overdue: lag_ms > interval_ms.saturating_mul(2).saturating_add(OVERDUE_MS),
+            is_overdue: lag_ms > interval_ms.saturating_mul(2).saturating_add(allowed_ms),
         }
     }
 

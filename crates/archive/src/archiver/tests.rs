@@ -3,6 +3,7 @@
 mod bases;
 mod encryption;
 mod log;
+mod ownership;
 mod stores;
 mod timelines;
 

@@ -58,7 +58,7 @@ fn a_rolling_migration_keeps_one_timeline() {
 }
 
 #[test]
-fn a_survivor_that_is_older_than_the_archive_does_not_hide_it() {
+fn a_survivor_that_is_older_than_the_archive_takes_it_over_but_does_not_hide_it() {
     let archive = Archive::new();
     let mut cluster = archive.cluster(3, &FAST);
     await_archived(&cluster);
@@ -70,11 +70,11 @@ fn a_survivor_that_is_older_than_the_archive_does_not_hide_it() {
     member.launch.flags.push("--force-new-cluster".to_owned());
     member.restart(Cetera);
     member.await_log("the backup archive may have writes that this cluster lacks");
-    (0..3).for_each(|_| _ = await_archived(&cluster));
+    member.await_log("timeline 2 has taken over the backup archive");
+    let forced = await_archived(&cluster);
 
-    let output = archive.dir.path().join("latest.db").display().to_string();
-    let error = archive.run("restore", &["--output", &output]).unwrap_err();
-    assert!(error.contains("--timeline 1") && error.contains("--timeline 2"), "{error}");
+    let (snapshot, report) = archive.restore(&[]);
+    assert_eq!((Snapshot::read(&snapshot).revision, report["timeline"].as_u64()), (forced, Some(2)));
     assert_eq!(Snapshot::read(&archive.restore(&["--timeline=1"]).0).revision, newest);
 }
 

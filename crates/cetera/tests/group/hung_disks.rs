@@ -149,3 +149,24 @@ fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_rec
     wait::until("the follower to be ready", || readiness(hung) == "ok\n");
     assert_eq!(get(hung, "key"), "missed");
 }
+
+#[test]
+fn an_idle_follower_with_a_hung_disk_is_not_ready() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let places = ["one", "two", "three"].map(|name| place(name, &dir));
+    let all = cluster(&places.each_ref());
+    let members: Vec<(&Place, Member)> = places.iter().map(|place| (place, start(place, &all))).collect();
+    members.iter().for_each(|(_, member)| member.await_serving());
+    let hung = places.iter().find(|place| place.name != leader(&members).0.name).expect("a follower");
+    let await_ready = |place| wait::until("a member to be ready", || readiness(place) == "ok\n");
+    places.iter().for_each(await_ready);
+
+    delay_disk(hung, HANG);
+    wait::until("the follower to be unready", || readiness(hung).contains("this member's disk hangs"));
+    places.iter().filter(|place| place.name != hung.name).for_each(await_ready);
+    assert!(page(hung, "/cetera/status").contains(r#""healthy":false"#));
+    assert_eq!(page(hung, "/livez"), "ok\n");
+
+    delay_disk(hung, Duration::ZERO);
+    await_ready(hung);
+}

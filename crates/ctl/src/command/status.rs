@@ -112,3 +112,32 @@ fn sentences(status: &Value) -> String {
     let details = status["details"].as_array().into_iter().flatten();
     details.fold(line(&status["summary"]), |text, detail| text + "- " + &line(detail))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_status_is_healthy_only_if_every_endpoint_says_so_of_one_cluster() {
+        let status = |cluster: &str, healthy: bool| {
+            Ok(json!({"cluster": cluster, "healthy": healthy, "quorum": true, "summary": "", "details": []}))
+        };
+        let cases = [
+            (status("a", true), true),
+            (Err(NO_PAGE.to_owned()), true),
+            (status("b", true), false),
+            (status("a", false), false),
+            (Err("connection refused".to_owned()), false),
+        ];
+        let (one, two) = ("one".to_owned(), "two".to_owned());
+        for (second, is_healthy) in cases {
+            let mut responses = [(&one, status("a", true)), (&two, second)];
+            for _ in 0..2 {
+                assert_eq!(combine(&responses).unwrap()["healthy"], is_healthy, "{responses:?}");
+                responses.reverse();
+            }
+        }
+    }
+}

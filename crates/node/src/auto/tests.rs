@@ -205,3 +205,30 @@ fn a_running_member_stays_out_unless_it_was_a_silent_learner() {
         assert_eq!(removal.is_deliberate(), stays_out, "{removal:?}");
     }
 }
+
+#[test]
+fn of_the_members_that_are_asked_to_force_only_the_best_one_does() {
+    let asked = |id, last_index| {
+        let mut report = Report { is_forcing: true, last_index, ..report(id, 0) };
+        report.members.extend([4, 5].map(|id| Listed { is_disconnected: true, ..Listed::of(&member(id)) }));
+        report.members[2].is_disconnected = true;
+        report
+    };
+    let decide = |reports: &[Report; 2]| reports.each_ref().map(|own| ForceRequest::of(own, &survey(reports)));
+    assert!(matches!(decide(&[asked(1, 9), asked(2, 8)]), [ForceRequest::Apply, ForceRequest::Ignore(_)]));
+    assert!(matches!(decide(&[asked(1, 9), asked(2, 9)]), [ForceRequest::Ignore(_), ForceRequest::Apply]));
+    // An operator who chooses one member gets that member.
+    assert_eq!(decide(&[asked(1, 8), Report { is_forcing: false, ..asked(2, 9) }])[0], ForceRequest::Apply);
+    let forced = Report { leader: 2, branch: 1, ..asked(2, 9) };
+    assert!(matches!(decide(&[asked(1, 9), forced])[0], ForceRequest::Ignore(_)));
+}
+
+#[test]
+fn of_two_followers_that_cannot_reach_each_other_one_is_cut_off() {
+    let mut leader = report(1, 1);
+    leader.members.iter_mut().for_each(|member| member.is_active = true);
+    assert_eq!([2, 3].map(|id| is_cut_off(id, |other| other == 1, &leader)), [false, true]);
+    // A stopped member is unready already.
+    leader.members[1].is_active = false;
+    assert!(!is_cut_off(3, |other| other == 1, &leader));
+}

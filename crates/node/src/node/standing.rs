@@ -97,11 +97,9 @@ impl Node {
     /// every change of its cluster, so its data must then be an old copy.
     pub(super) fn note_stranger(&mut self, history: History) {
         let own = self.peers.history();
-        // All clusters of etcd, and all of older releases, share one ID.
-        let is_unique = own.is_decided() && !own.is_legacy() && !own.is_from_etcd();
         // After a power loss, the entry that added the caller may be in the log, but not known to be committed.
         let mut unapplied = (self.state.applied_index() + 1..=self.group.last_index()).map(|at| self.group.entry(at));
-        self.evidence.is_outgrown |= is_unique
+        self.evidence.is_outgrown |= own.is_unique()
             && history == own
             && self.group.is_sole_voter()
             && unapplied.all(|entry| entry.is_some_and(|entry| entry.kind == EntryKind::Normal));

@@ -27,7 +27,7 @@ fn own(members: &[Member], elapsed_ms: u64) -> Own<'_> {
 }
 
 fn starting(has_archive: bool) -> Evidence {
-    Evidence::new(Patience::usual(1_000, true, has_archive), None)
+    Evidence::new(Patience::usual(1_000, 1, has_archive), None)
 }
 
 fn stamp(applied_index: u64) -> HistoryStamp {

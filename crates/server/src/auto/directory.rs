@@ -115,7 +115,11 @@ pub(super) fn has_removed_member(config: &Config, vfs: &dyn Vfs, dir: &Path) -> 
 
 /// Returns another data directory directly inside or above `dir`, which suggests that `--data-dir` is wrong.
 pub(super) fn neighbor(vfs: &dyn Vfs, dir: &Path) -> Option<PathBuf> {
-    find_neighbor(vfs, dir, |name| name.starts_with(REMOVED) || name == STAGING)
+    let is_own = |name: &str| name.starts_with(REMOVED) || name == STAGING;
+    // Unlike a failed start, a wait costs nothing, so a member directory without data counts too.
+    let children = names(vfs, dir).ok()?.into_iter().filter(|name| !is_own(name));
+    let nested = children.map(|name| dir.join(name)).find(|path| vfs.list(&path.join("member")).is_ok());
+    nested.or_else(|| find_neighbor(vfs, dir, is_own))
 }
 
 /// Returns an empty directory for a restore.

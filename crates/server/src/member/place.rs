@@ -14,6 +14,9 @@ use crate::auto::monitor::Review;
 use crate::node_thread::NodeHandle;
 use crate::overview;
 
+/// A member notices the loss of its quorum within this many election timeouts.
+const NOTICE_ELECTIONS: u64 = 3;
+
 /// The reason that the process starts its member again.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Restart {
@@ -40,12 +43,14 @@ pub(super) struct Place {
     /// The latest verdict.
     verdict: Option<Verdict>,
     removal: Removal,
+    /// When the file `force-new-cluster` appeared.
+    asked_ms: Option<u64>,
     vfs: Arc<dyn Vfs>,
 }
 
 impl Place {
     pub(super) fn new(verdicts: mpsc::Receiver<Review>, vfs: Arc<dyn Vfs>) -> Place {
-        Place { verdicts, verdict: None, removal: Removal::default(), vfs }
+        Place { verdicts, verdict: None, removal: Removal::default(), asked_ms: None, vfs }
     }
 
     /// Returns whether the member may start to serve its data.
@@ -90,8 +95,11 @@ impl Place {
         self.verdict = fresh.or(self.verdict.take());
         let is_asked = directory::has_force_request(self.vfs.as_ref(), &config.data_dir);
         let was_asked = node.is_forcing().swap(is_asked, Ordering::Relaxed);
+        self.asked_ms = is_asked.then(|| self.asked_ms.unwrap_or_else(clock::now_ms));
+        // The status may advise the request before this member has noticed that its quorum is gone.
+        let is_settled = self.asked_ms.is_some_and(|ms| clock::now_ms() - ms >= NOTICE_ELECTIONS * config.election_ms);
         let force = match has_leader || is_dropped {
-            true => Some(ForceRequest::Ignore("the cluster has a quorum".to_owned())),
+            true => is_settled.then(|| ForceRequest::Ignore("the cluster has a quorum".to_owned())),
             false => force.filter(|_| was_asked),
         };
         if let Some(force) = force.filter(|force| is_asked && *force != ForceRequest::Wait) {

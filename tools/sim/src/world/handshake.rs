@@ -18,14 +18,18 @@ impl World {
         }
         let (own, theirs) = (receiver.history.history, History::of(message.history.as_ref()));
         let is_known = receiver.members.iter().any(|member| member.id == message.from);
-        let is_foreign = !is_known && own.conflict_with(theirs).is_some()
-            || receiver.removed_members.contains(&message.from) && !theirs.accepts_removal_by(own);
+        let is_removed = receiver.removed_members.contains(&message.from);
+        // Without `auto`, the server exits when it is dropped. Here it runs on, which tests the node's own checks.
+        let is_foreign = match is_removed && self.hosts[from].auto.is_some() {
+            true => !theirs.accepts_removal_by(own),
+            false => !is_known && own.conflict_with(theirs).is_some() || is_removed && !theirs.accepts_removal_by(own),
+        };
         if is_foreign && self.core.ids[from] == message.from {
             self.hosts[from].send(Event::PeerForeign(message.to), &mut self.core);
         }
         // This is how an `auto` member learns of a removal that is not in its own log.
         if !is_foreign
-            && receiver.removed_members.contains(&message.from)
+            && is_removed
             && let Some(shell) = self.hosts[from].shell()
         {
             shell.is_rejected |= self.core.ids[from] == message.from;

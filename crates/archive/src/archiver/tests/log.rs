@@ -208,7 +208,7 @@ fn an_idle_leader_advances_the_time_of_the_head() {
     let world = World::running(Options::default());
     let age_ms = || world.cluster.now_ms() - world.catalog().head.unwrap().mark.time_ms;
     let ages: Vec<u64> = (0..24).map(|_| (world.step(5_000), age_ms()).1).collect();
-    assert_eq!((&ages[..9], ages.iter().max()), (&[0; 9][..], Some(&55_000)));
+    assert_eq!(ages, [0; 24]);
 
     // A leader that cannot confirm its state must not claim that nothing has changed.
     let head = world.catalog().head;

@@ -27,8 +27,9 @@ fn a_new_leader_resumes_in_a_few_calls() {
     assert!(world.archiver(2).is_due());
     let calls = world.store.calls();
     world.archiver(2).sync();
-    // The timelines, two records, three for the head, the later chunks, the bases, and then a chunk and the head.
-    assert_eq!(world.store.calls() - calls, 10);
+    // The timelines, two records, three for the head, the later chunks, the bases, four for the ownership, and then
+    // a chunk and the head.
+    assert_eq!(world.store.calls() - calls, 14);
     world.settle();
     world.assert_caught_up(0);
     assert_eq!((world.chunks().len(), world.catalog().bases.len()), (52, 1));

@@ -29,6 +29,10 @@ impl Runbook {
         }
         self.script.wait_us(DETECTION_US);
         for machine in self.cluster.machines.clone() {
+            // A member that crashed may be unable to start on a full disk.
+            if victims.contains(&machine) && !self.script.is_alive(machine) {
+                continue;
+            }
             let (own, survey) = self.survey(machine)?;
             let status = Status::of(&own, &survey);
             if status.is_healthy {
