@@ -362,8 +362,6 @@ def restore_one_and_grow(cluster: Cluster) -> None:
     cluster.await_health(m1)
     # Repeat the restore with the last copy of the data, which is in the running member's open files.
     cluster.write("before the deletion")
-    # A member that has lost its directory cannot log a client in.
-    Client(m1, "root").call("auth/disable")
     shutil.rmtree(m1.path(DATA))
     cluster.await_health(m1, reason="DATA DIRECTORY LOST")
     steps = cluster.follow("recovery.md#recover-from-a-lost-data-directory")
@@ -371,7 +369,6 @@ def restore_one_and_grow(cluster: Cluster) -> None:
     steps.run("snapshot save", m1)
     restore(cluster, m1, edits=ONE_MEMBER)
     cluster.await_health(m1)
-    Client(m1).call("auth/enable")
     grow(cluster, *cluster.members[1:])
     cluster.check_data(steps, m1)
 

@@ -170,11 +170,11 @@ impl Archiver {
 
     /// Describes the ends of the recent timelines, and whether they have writes that `state` may lack.
     fn compare(&self, state: &StateExport, survey: &Survey, ends: &[End]) -> Vec<Earlier> {
-        // Only the cluster's last timeline with a base matters. The operator has given up the ones before it.
+        // The operator has given up the timelines before the last one that has a base and is not a guest.
         let mut is_settled = false;
         let describe = |((_, relation), end): (&(_, Relation), &End)| {
             let (is_relevant, reach) = (*relation != Relation::Unrelated && !is_settled, end.reach());
-            is_settled |= is_relevant && end.head.as_ref().is_some_and(|head| head.base.is_some());
+            is_settled |= is_relevant && end.head.as_ref().is_some_and(|head| head.base.is_some() && !head.guest);
             // Forcing a new cluster appends membership changes to the last term, where the epochs cannot show them.
             let is_continued = || self.continues(state, end) && self.is_membership_change(reach.index) == Some(false);
             let is_ahead =

@@ -11,7 +11,7 @@ use cetera_mvcc::View;
 use cetera_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest};
 use cetera_proto::wire::raft_request;
 use cetera_state::Applied;
-use cetera_state::auth::AuthError;
+use cetera_state::auth::{AuthError, TokenEffect};
 use prost::Message as _;
 
 use super::log_rejected_login;
@@ -69,9 +69,26 @@ pub(super) fn compare<N: NodeAccess>(cx: &mut Context<N>, mut log_in: Box<LogIn>
 /// Proposes the entry that assigns a token, after the password has been verified.
 pub(super) fn assign<N: NodeAccess>(cx: &mut Context<N>, log_in: Box<LogIn>) -> CallResult {
     let simple_token = cx.logins.generate_token()?;
+    if cx.published.directory_loss.is_some() {
+        return assign_locally(cx, &log_in, &simple_token);
+    }
     let request = InternalAuthenticateRequest { name: log_in.name.clone(), password: String::new(), simple_token };
     let call = log_in.call.clone();
     cx.propose_for(&call, raft_request::AUTHENTICATE, &request.encode_to_vec(), Wait::LogIn(log_in))
+}
+
+/// Issues a token without a log entry, so that an operator can save the snapshot of a member that has lost its data
+/// directory. Such a member applies nothing more, and only a sole voter gets past the read confirmation.
+fn assign_locally<N: NodeAccess>(cx: &mut Context<N>, log_in: &LogIn, prefix: &str) -> CallResult {
+    let current = cx.published.auth.credentials(&log_in.name).ok();
+    let current = current.filter(|it| Some(&it.password_hash) == log_in.hash.as_ref()).ok_or(Error::AuthOldRevision)?;
+    let token = cx.logins.sign(&log_in.name, &current, cx.node.unix_ms()).unwrap_or_else(|| {
+        let token = format!("{prefix}.0");
+        cx.logins.apply(&[TokenEffect::Assigned { token: token.clone(), user: log_in.name.clone() }], cx.node.now_ms());
+        token
+    });
+    cx.respond_message(log_in.call.id, &AuthenticateResponse { header: None, token });
+    Ok(())
 }
 
 /// Responds with the assigned token, or starts over if the password has changed in the meantime.

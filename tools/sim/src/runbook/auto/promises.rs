@@ -120,7 +120,14 @@ impl Runbook {
     /// Writes a key that the model has, and accepts no failure.
     fn put_once(&mut self, machine: usize) -> Step {
         let request = put("key-0", "healthy".into(), 0);
-        match self.script.call(machine, request)? {
+        let outcome = match self.script.call(machine, request.clone())? {
+            // The client logs in when it is asked to.
+            Outcome::Refused(why) if why.contains("user name is empty") || why.contains("invalid auth token") => {
+                self.script.call(machine, request)?
+            }
+            outcome => outcome,
+        };
+        match outcome {
             Outcome::Done(_) => self.put_named(machine, "key-0".to_owned()),
             outcome => Err(ScriptError(format!("a put at m{machine} ends with {outcome:?}"))),
         }
