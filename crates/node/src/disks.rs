@@ -30,7 +30,7 @@ pub(crate) struct Disks {
 
 impl Disks {
     pub(crate) fn own(&self) -> DiskStatus {
-        self.own
+        DiskStatus { is_full: self.is_full, ..self.own }
     }
 
     pub(crate) fn is_slow(&self) -> bool {
@@ -98,7 +98,7 @@ mod tests {
         assert!(!run(&mut disks, 1, 9));
         assert!(run(&mut disks, 500, 100));
         assert!(run(&mut disks, 1, 49));
-        assert_eq!(disks.own(), DiskStatus { latency_ms: 1, slow_ms: 500 });
+        assert_eq!(disks.own(), DiskStatus { latency_ms: 1, slow_ms: 500, is_full: false });
         assert!(!run(&mut disks, 1, 1));
     }
 }

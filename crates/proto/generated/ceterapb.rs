@@ -449,6 +449,9 @@ pub struct DiskStatus {
     /// While the disk counts as slow, its most recent high latency. Otherwise 0.
     #[prost(uint32, tag = "2")]
     pub slow_ms: u32,
+    /// Whether the sender rejects writes for lack of space.
+    #[prost(bool, tag = "3")]
+    pub is_full: bool,
 }
 /// Identifies the sender's history. The receiver ignores messages from another history.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -10,6 +10,7 @@ mod restore;
 mod source;
 mod target;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -31,6 +32,7 @@ use crate::metrics;
 use crate::node_thread::NodeHandle;
 
 /// How often each thread looks for work. It is also the precision of a restore by time.
+const FLAGS_INTERVAL: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a lasting failure is logged again.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
@@ -55,6 +57,8 @@ pub(crate) struct Backup {
 struct AutoRestore {
     can_decrypt: bool,
     listed: Vec<Member>,
+    /// Whether another member lacks the flag.
+    is_partial: AtomicBool,
 }
 
 const NO_PRIVATE_KEY: &str = "It could not restore its backup automatically, because --backup-key-file has no private \
@@ -83,7 +87,8 @@ impl Backup {
         let auto_restore = config.flags.bool("backup-auto-restore").then(|| {
             let map = urls::read_map(&config.initial_cluster).into_iter().flatten();
             let listed = map.map(|(_, peer_urls)| Member { peer_urls, ..Member::default() }).collect();
-            Arc::new(AutoRestore { can_decrypt: cipher.as_ref().is_none_or(|it| it.can_decrypt()), listed })
+            let can_decrypt = cipher.as_ref().is_none_or(|it| it.can_decrypt());
+            Arc::new(AutoRestore { can_decrypt, listed, is_partial: AtomicBool::new(false) })
         });
         let source = NodeSource::new(running, machine, Duration::from_millis(config.request_timeout_ms()));
         let archiver = Arc::new(Archiver::new(Arc::new(source), store, cipher, options));
@@ -98,6 +103,9 @@ impl Backup {
         backup.spawn("cetera-marks", Backup::sample)?;
         backup.spawn("cetera-archive", Backup::sync)?;
         backup.spawn("cetera-bases", Backup::maintain)?;
+        if backup.auto_restore.is_some() {
+            backup.spawn("cetera-flags", Backup::compare_flags)?;
+        }
         Ok(backup)
     }
 
@@ -170,16 +178,41 @@ impl Backup {
             if let Some(reason) = obstacle.filter(|_| obstacle != before) {
                 log::warning!("--backup-auto-restore would fail on this member", "reason" = reason);
             }
-            metrics::backup::set(status, obstacle);
+            let is_partial = self.auto_restore.as_ref().map(|it| it.is_partial.load(Ordering::Relaxed));
+            metrics::backup::set(
+                status,
+                is_partial.map(|is_partial| metrics::backup::AutoRestore { obstacle, is_partial }),
+            );
             self.node.wait_for_end(POLL_INTERVAL);
         }
     }
 
     fn obstacle_to_auto_restore(&self) -> Option<&'static str> {
-        let AutoRestore { can_decrypt, listed } = self.auto_restore.as_deref()?;
+        let AutoRestore { can_decrypt, listed, .. } = self.auto_restore.as_deref()?;
         match can_decrypt {
             true => restore::check_list(&self.node.published().members, listed).is_err().then_some(OUTDATED_LIST),
             false => Some(NO_PRIVATE_KEY),
+        }
+    }
+
+    /// Checks that the other members would take part in an automatic restore. One that is down keeps its last answer.
+    fn compare_flags(&self) {
+        let mut lacking = BTreeSet::new();
+        while let Some(auto_restore) = self.auto_restore.as_ref().filter(|_| self.is_running()) {
+            let published = self.node.published();
+            let others = published.members.iter().filter(|member| member.id != published.member_id);
+            let urls: BTreeSet<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
+            drop(published);
+            lacking.retain(|url| urls.contains(url));
+            let (survey, _) = crate::overview::survey(urls, 1);
+            for (url, report) in survey.reports() {
+                match report.has_auto_restore {
+                    Some(false) => lacking.insert(url.to_owned()),
+                    _ => lacking.remove(url),
+                };
+            }
+            auto_restore.is_partial.store(!lacking.is_empty(), Ordering::Relaxed);
+            self.node.wait_for_end(FLAGS_INTERVAL);
         }
     }
 

@@ -4,6 +4,7 @@ use cetera_node::Published;
 
 use super::Archiver;
 use super::head::HeadFile;
+use super::ownership::REVIEW_INTERVAL_MS;
 use super::proof::Point;
 use super::timelines::survey;
 use crate::Error;
@@ -22,6 +23,8 @@ pub(super) struct Follower {
     /// The current term, and the elapsed time until which this member may upload for its leader.
     handover: (u64, u64),
     has_warned: bool,
+    /// Whether another history has replaced this one, and the elapsed time at which that is next checked.
+    replaced: (bool, u64),
 }
 
 impl Archiver {
@@ -53,14 +56,22 @@ impl Archiver {
         // Both wait for another member to extend the archive.
         let is_behind = head.as_ref().is_some_and(|head| head.mark.index < published.applied_index);
         self.warn_of_plaintext(follower, head.as_ref());
-        self.shared().set_head(known, head);
+        // Without a leader, nothing records in the head that a restore would now choose another timeline.
+        if published.leader != 0 {
+            follower.replaced = (false, now + REVIEW_INTERVAL_MS);
+        } else if now >= follower.replaced.1 {
+            follower.replaced = (self.has_successor(published)?, now + REVIEW_INTERVAL_MS);
+        }
+        let is_replaced = follower.replaced.0;
+        let judged = |head: Option<Head>| head.map(|head| Head { contested: head.contested || is_replaced, ..head });
+        self.shared().set_head(known, judged(head));
         if is_stuck && is_behind && published.leader != 0 && now < follower.handover.1 {
             // After a failure, the leader records a gap or starts a timeline.
             let _ = self.flush();
         }
         if is_stuck || now >= follower.survey_at {
             let (file, head) = self.find_head(follower.file.as_ref(), published)?.unzip();
-            self.shared().set_head(file.as_ref().map(|file| file.timeline), head);
+            self.shared().set_head(file.as_ref().map(|file| file.timeline), judged(head));
             (follower.file, follower.survey_at) = (file, now + SURVEY_INTERVAL_MS);
         }
         Ok(())

@@ -16,7 +16,7 @@ use crate::succession::{self, Claim, Succession, silence_ms};
 use crate::{Error, Store, catalog, layout};
 
 /// How often a leader compares the timelines, unless a takeover is in progress. That takes four requests or more.
-const REVIEW_INTERVAL_MS: u64 = 15_000;
+pub(super) const REVIEW_INTERVAL_MS: u64 = 15_000;
 
 /// The leader's progress. Its times are elapsed times.
 #[derive(Default)]
@@ -112,6 +112,11 @@ impl Archiver {
         let is_confirmed = !ends.is_empty() && self.source.published().leader != 0 && self.source.confirm();
         self.source.testify(ArchiveEvidence { ends, is_confirmed, successor: entries.successor() });
         Ok(())
+    }
+
+    /// Returns whether another history has taken the place of this member's.
+    pub(super) fn has_successor(&self, published: &Published) -> Result<bool, Error> {
+        Ok(Entries::read(&*self.store, published, true)?.successor().is_some())
     }
 
     /// Returns the ends of the contenders, which a new timeline must record even if many guests have followed them.

@@ -17,6 +17,9 @@ use crate::{Error, retention};
 const OWN_CHUNKS_MAX: usize = 4_096;
 
 /// What this member has learned by reading the archive back.
+/// A probe takes three requests.
+pub(super) const PROBE_INTERVAL_MS: u64 = 15_000;
+
 #[derive(Default)]
 pub(super) struct Checked {
     /// The last base that was found intact, and when.
@@ -30,6 +33,8 @@ pub(super) struct Checked {
     /// The last problem in the catalog that was logged.
     problem: Option<String>,
     pub(super) scrub: Scrub,
+    /// The highest timeline number that a probe has seen.
+    last_timeline: u32,
 }
 
 /// The result of a full review.
@@ -46,6 +51,12 @@ impl Archiver {
         let chunks: Vec<_> = listed.iter().filter_map(|it| ChunkName::parse(tenure.number, &it.path)).collect();
         if self.leave_if_forked(checked, tenure, &chunks)? {
             return Ok(false);
+        }
+        // With a long interval, a new timeline could pass for this one's successor until the next head.
+        if self.options.interval_ms > PROBE_INTERVAL_MS {
+            let last = crate::catalog::numbers(&*self.store)?.last().copied().unwrap_or(0);
+            let before = std::mem::replace(&mut checked.last_timeline, last);
+            self.shared().is_sync_requested |= last > tenure.number.max(before);
         }
         let has_base = match newest.map(|base| base.name.path(tenure.number, layout::MANIFEST)) {
             Some(path) => intact(records::read::<Manifest>(&*self.store, &path))?.is_some(),

@@ -5,7 +5,7 @@ use std::io;
 use cetera_state::StateExport;
 
 use super::Archiver;
-use super::review::{Checked, Review};
+use super::review::{Checked, PROBE_INTERVAL_MS, Review};
 use super::shared::{Task, Tenure};
 use crate::base::{self, Label};
 use crate::catalog::{Base, Catalog};
@@ -15,8 +15,6 @@ use crate::{Error, layout, retention};
 
 /// A review lists every chunk, which takes over a hundred requests for a week of backups.
 const REVIEW_INTERVAL_MS: u64 = 10 * 60_000;
-/// A probe takes three requests.
-const PROBE_INTERVAL_MS: u64 = 15_000;
 /// A scrub lists the chunks after the newest base, which takes up to 18 requests for a day of backups.
 const SCRUB_INTERVAL_MS: u64 = 3 * PROBE_INTERVAL_MS;
 /// The delay after a failure doubles between these limits. The upper one bounds the recovery time after an outage.

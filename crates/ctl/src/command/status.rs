@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use cetera_etcd::Tls;
+use cetera_etcd::{Code, Tls};
 use cetera_proto::etcdserverpb::MemberListRequest;
 use futures_util::future::join_all;
 use serde_json::Value;
@@ -24,6 +24,7 @@ Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint rep
 
 const RETRY: Duration = Duration::from_millis(500);
 const NO_PAGE: &str = "HTTP status 404";
+const OF_CLUSTER: &str = ", from an endpoint of cluster ";
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     invocation.require_args(0, "status takes no arguments")?;
@@ -71,12 +72,26 @@ async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) 
         let tls = tls.map(|tls| tls.flag_prefix("--"));
         let page = http::get(endpoint, tls.as_ref(), "/cetera/status");
         let page = tokio::time::timeout(session.config.command_timeout, page).await.unwrap_or(Err("timed out".into()));
+        if let Some(error) = page.as_ref().err().filter(|error| error.to_string().contains(NO_PAGE)) {
+            return Err(format!("{error}{}", identify(session, endpoint).await?));
+        }
         let status = serde_json::from_slice::<Value>(&page.map_err(|error| error.to_string())?).unwrap_or_default();
         if status["summary"].is_string() { Ok(status) } else { Err("the response is not a status".to_owned()) }
     };
     let responses: Vec<_> = endpoints.iter().zip(join_all(endpoints.iter().map(get)).await).collect();
     errors.extend(responses.iter().filter_map(|(endpoint, it)| Some(format!("{endpoint}: {}", it.as_ref().err()?))));
     combine(&responses)
+}
+
+/// Describes an endpoint that has no status page, such as an etcd member or a proxy. Fails if it serves no cluster.
+async fn identify(session: &Session, endpoint: &str) -> Result<String, String> {
+    let client = session.config.plain_builder(endpoint).build().map_err(|error| error.to_string())?;
+    match rpc::quietly(rpc::call(&client, &MemberListRequest { linearizable: false })).await {
+        Ok(list) => Ok(list.header.map(|header| format!("{OF_CLUSTER}{:x}", header.cluster_id)).unwrap_or_default()),
+        Err(error) if matches!(error.0.code, Code::Unavailable | Code::DeadlineExceeded) => Err(error.to_string()),
+        // It may be a metrics port, or require a login.
+        Err(_) => Ok(String::new()),
+    }
 }
 
 /// Prefers a member that sees a quorum, because another may be on the wrong side of a partition. The result is healthy
@@ -86,6 +101,7 @@ fn combine(responses: &[(&String, Result<Value, String>)]) -> Option<Value> {
     let (first, chosen) = reports.min_by_key(|(_, it)| (it["quorum"] != true, it["healthy"] == true))?;
     let is_other =
         |it: &Value| it["cluster"].is_string() && chosen["cluster"].is_string() && it["cluster"] != chosen["cluster"];
+    let cluster_id = chosen["cluster"].as_str().and_then(|cluster| cluster.split('-').next());
     let objections = responses.iter().filter_map(|(endpoint, response)| match response {
         Ok(other) if is_other(other) => Some(format!(
             "{endpoint} and {first} belong to different clusters or histories. Correct --endpoints, or follow the \
@@ -93,6 +109,9 @@ fn combine(responses: &[(&String, Result<Value, String>)]) -> Option<Value> {
         )),
         Ok(other) if other["healthy"] == true || chosen["healthy"] != true => None,
         Ok(other) => Some(format!("{endpoint} reports: {}", other["summary"].as_str().unwrap_or_default())),
+        Err(error) if error.split_once(OF_CLUSTER).zip(cluster_id).is_some_and(|((_, other), own)| other != own) => {
+            Some(format!("{endpoint} and {first} belong to different clusters. Correct --endpoints."))
+        }
         // etcd members, older releases and proxies have no such page.
         Err(error) if error.contains(NO_PAGE) || chosen["healthy"] != true => None,
         Err(error) => Some(format!("{endpoint} did not report its status: {error}.")),
@@ -127,6 +146,8 @@ mod tests {
         let cases = [
             (status("a", true), true),
             (Err(NO_PAGE.to_owned()), true),
+            (Err(format!("{NO_PAGE}{OF_CLUSTER}a")), true),
+            (Err(format!("{NO_PAGE}{OF_CLUSTER}b")), false),
             (status("b", true), false),
             (status("a", false), false),
             (Err("connection refused".to_owned()), false),

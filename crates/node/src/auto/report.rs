@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_state::member::Member;
 
 use super::learners::claimed_urls;
@@ -82,6 +83,15 @@ pub struct Report {
     /// Whether an operator has asked it to force a new cluster. The shell sets this.
     #[prost(bool, tag = "27")]
     pub is_forcing: bool,
+    /// Whether its disk is full or hangs, so that writes cannot rely on it.
+    #[prost(bool, tag = "28")]
+    pub has_unfit_disk: bool,
+    /// Whether it has `--backup-url`. The shell sets this, and older releases omit it.
+    #[prost(bool, optional, tag = "29")]
+    pub has_backup: Option<bool>,
+    /// The same for `--backup-auto-restore`.
+    #[prost(bool, optional, tag = "30")]
+    pub has_auto_restore: Option<bool>,
 
     /// The cluster that an empty process asks to join, or 0.
     #[prost(fixed64, tag = "18")]
@@ -181,7 +191,8 @@ impl Report {
 
     /// Orders the members of one history by how well they would continue it. Every member computes the same order.
     pub(super) fn rank(&self) -> (u64, u64, bool, &str, u64) {
-        (self.last_term, self.last_index, self.problem.is_empty(), &self.name, self.member_id)
+        let is_sound = self.problem.is_empty() || is_injected(Bug::AdviceCountsUnsynced);
+        (self.last_term, self.last_index, is_sound, &self.name, self.member_id)
     }
 
     pub(super) fn label(&self) -> String {

@@ -99,6 +99,15 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
         let (name, id) = (learner.label(), learner.id);
         details.push(format!("{name} is a learner. To let it vote, run `etcdctl member promote {id:x}`."));
     }
+    // This is normal during a rolling restart that changes the flags, so it does not count against the health.
+    for report in members.iter().filter_map(report_of) {
+        let name = report.label();
+        if report.has_backup == Some(false) && reports.iter().any(|it| it.has_backup == Some(true)) {
+            details.push(format!("{name} lacks --backup-url, so nothing is archived while it leads."));
+        } else if report.has_auto_restore == Some(false) && reports.iter().any(|it| it.has_auto_restore == Some(true)) {
+            details.push(format!("{name} lacks --backup-auto-restore, so no member would restore the backup."));
+        }
+    }
     if view.is_migrating {
         details.push(MIGRATING.to_owned());
     }
@@ -107,6 +116,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
     if !view.has_quorum && up <= total / 2 {
         return without_quorum(reports, survey);
     }
+    connected.retain(|voter| report_of(voter).is_none_or(|report| !report.has_unfit_disk));
     let failures_tolerated = connected.len().saturating_sub(total / 2 + 1);
     let summary = format!(
         "The cluster {}. {}, and {} is the leader. It {}.",
@@ -285,6 +295,8 @@ mod tests {
         let foreign = Report { history_id: 8, last_term: 9, ..member(2, 0) };
         let sole = Report { members: member(1, 1).members[..1].to_vec(), ..member(1, 1) };
         let alarmed = Report { alarms: vec![AlarmType::Nospace as i32], ..member(1, 1) };
+        let unfit = |id| Report { has_unfit_disk: true, problem: "Its disk is full.".to_owned(), ..member(id, 1) };
+        let archiving = |id, has| Report { has_backup: Some(has), ..member(id, 1) };
         let alone = |leader| {
             let mut report = member(1, leader);
             report.members[1..].iter_mut().for_each(|other| other.is_disconnected = true);
@@ -297,6 +309,8 @@ mod tests {
             (vec![member(1, 1), cut_off], true, "cannot survive the failure of a member"),
             (vec![alarmed], true, "The NOSPACE alarm"),
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
+            (vec![member(1, 1), unfit(2), member(3, 1)], true, "cannot survive the failure"),
+            (vec![archiving(1, true), archiving(2, false), member(3, 1)], true, "m2 lacks --backup-url"),
             (vec![alone(2)], false, "needs 2 of its 3"),
             (vec![member(1, 2)], true, "check the peer certificates"),
             (vec![Report { archived_index: 9, ..alone(0) }], false, "restore the continuous backup"),
@@ -309,7 +323,11 @@ mod tests {
             let mut survey = Survey::default();
             reports[1..].iter().for_each(|it| survey.insert(it.peer_urls[0].clone(), Ok(it.clone())));
             let status = Status::of(&reports[0], &survey);
-            assert_eq!((status.is_healthy, status.has_quorum), (text == "is healthy", has_quorum), "{status:?}");
+            assert_eq!(
+                (status.is_healthy, status.has_quorum),
+                (text == "is healthy" || text.contains("lacks"), has_quorum),
+                "{status:?}"
+            );
             assert!(format!("{status:?}").contains(text), "{status:?}");
         }
     }

@@ -64,6 +64,7 @@ impl Node {
             archived_index: self.with_evidence(Evidence::archived_index).max(archived),
             is_stopped: self.stop().is_some(),
             needs_replacement: is_outgrown || self.standing == Standing::Reverted || self.disks.loss.is_some(),
+            has_unfit_disk: self.disks.is_full || self.disks.is_stalled,
             is_lost: self.disks.loss.is_some(),
             ..Report::default()
         }

@@ -97,13 +97,17 @@ impl Node {
         self.dirty |= std::mem::replace(&mut self.disks.is_stalled, is_stalled) != is_stalled;
     }
 
-    /// Returns whether writes would stall if they needed this member's disk instead of another voter's.
+    /// Returns whether writes would stall or fail if they needed this member's disk instead of another voter's.
     fn is_disk_stalled(&self) -> bool {
         let own_ms = u64::from(self.disks.own().latency_ms);
+        let mut others = self.state.conf_state().voters.into_iter().filter(|id| *id != self.config.member_id);
+        // If all disks are full, clients must still be able to read and delete.
+        if self.disks.is_full && others.clone().any(|voter| self.disks.of(voter).is_some_and(|disk| !disk.is_full)) {
+            return true;
+        }
         if own_ms < limits::STALL_ELECTIONS * self.config.election_ms || is_injected(Bug::ReadyWithHungDisk) {
             return false;
         }
-        let mut others = self.state.conf_state().voters.into_iter().filter(|id| *id != self.config.member_id);
         others.any(|voter| match self.disks.of(voter) {
             Some(disk) => u64::from(disk.latency_ms) * limits::HANDOVER_FACTOR <= own_ms,
             // etcd and older releases report nothing, but the cluster may commit without this disk.

@@ -89,7 +89,9 @@ impl Check {
                 let state = published();
                 let reason = match result.status.is_success() && awaits_peers && !state.is_learner {
                     false => None,
-                    true if state.disk_stalled => Some("this member's disk hangs or is much slower than another's"),
+                    true if state.disk_stalled => {
+                        Some("this member's disk hangs, is full or is much slower than another's")
+                    }
                     true if !overview.is_settled() => Some("this member has not yet connected to enough voters"),
                     true if overview.is_cut_off.load(Ordering::Relaxed) => {
                         Some("this member has lost its connection to a running voter")

@@ -7,8 +7,16 @@ use cetera_archive::status::{FailureCause, Status};
 
 use super::{family, metric};
 
-/// The archiver's status, and the reason that `--backup-auto-restore` would fail.
-static STATUS: Mutex<Option<(Status, Option<&'static str>)>> = Mutex::new(None);
+static STATUS: Mutex<Option<(Status, Option<AutoRestore>)>> = Mutex::new(None);
+
+/// The prospects of `--backup-auto-restore`.
+#[derive(Copy, Clone)]
+pub(crate) struct AutoRestore {
+    /// The reason that it would fail on this member.
+    pub(crate) obstacle: Option<&'static str>,
+    /// Whether another member lacks the flag, and so would hold it up.
+    pub(crate) is_partial: bool,
+}
 
 const CAUSES: [(FailureCause, &str); 5] = [
     (FailureCause::Unavailable, "unavailable"),
@@ -18,31 +26,40 @@ const CAUSES: [(FailureCause, &str); 5] = [
     (FailureCause::Other, "other"),
 ];
 
-pub(crate) fn set(status: Status, obstacle: Option<&'static str>) {
-    *STATUS.lock().unwrap_or_else(PoisonError::into_inner) = Some((status, obstacle));
+pub(crate) fn set(status: Status, auto_restore: Option<AutoRestore>) {
+    *STATUS.lock().unwrap_or_else(PoisonError::into_inner) = Some((status, auto_restore));
+}
+
+/// Returns whether this member has a backup, and whether it restores that automatically.
+pub(crate) fn flags() -> (bool, bool) {
+    let status = STATUS.lock().unwrap_or_else(PoisonError::into_inner);
+    (status.is_some(), status.as_ref().is_some_and(|(_, auto_restore)| auto_restore.is_some()))
 }
 
 /// Describes what is wrong with the backup, for `cetera status`.
 pub(super) fn problem() -> Option<&'static str> {
-    let (status, obstacle) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+    let (status, auto_restore) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
     let problems = [
         (status.failure.is_some(), "Its backup is failing, and it keeps retrying. Its log names the cause."),
         (
             status.head.is_some_and(|head| head.guest),
-            "Another cluster owns its backup archive, so a restore without --timeline returns that cluster's data. Give \
-             each cluster its own --backup-url.",
+            "Another cluster owns its backup archive, so a restore without --timeline returns that cluster's data. Even \
+             if that cluster is gone, give this one a new --backup-url.",
         ),
     ];
-    problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem)).or(obstacle)
+    problems
+        .into_iter()
+        .find_map(|(applies, problem)| applies.then_some(problem))
+        .or(auto_restore.and_then(|it| it.obstacle))
 }
 
 pub(super) fn render(out: &mut String) {
-    let Some((status, obstacle)) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
+    let Some((status, auto_restore)) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
     let head = status.head.as_ref();
     let (newest, oldest) = (head.map(|head| head.mark), head.and_then(|head| head.oldest));
     let revision = |mark: Option<Mark>| mark.map_or(0, |mark| mark.revision.unsigned_abs());
     let gaps = head.map_or(0, |head| head.gaps);
-    let restorable = status.is_restorable() && obstacle.is_none();
+    let restorable = status.is_restorable() && auto_restore.is_none_or(|it| it.obstacle.is_none() && !it.is_partial);
     for (name, help, value) in [
         ("archiving", "Whether this member uploads the backup. 1 if so, 0 otherwise.", u64::from(status.archiving)),
         ("timeline", "The number of this cluster's timeline in the backup.", status.timeline.unwrap_or(0).into()),

@@ -55,7 +55,11 @@ impl Worker {
     /// Returns a worker that calls `job` repeatedly, starting with the first [`Worker::resume`].
     pub(crate) fn new(job: impl Fn() -> bool + Send + 'static) -> Self {
         let ((resumes, resumed), (waiting, waits)) = (channel(), channel());
+        #[cfg(feature = "plants")]
+        let bug = cetera_bugs::Bug::ALL.iter().copied().find(|bug| cetera_bugs::is_injected(*bug));
         let thread = thread::spawn(move || {
+            #[cfg(feature = "plants")]
+            cetera_bugs::inject(bug);
             let mut is_alive = resumed.recv().is_ok();
             CHANNELS.with(|channels| drop(channels.set((waiting, resumed))));
             while is_alive {

@@ -91,3 +91,25 @@ fn a_backup_that_stops_following_the_writes_is_not_restorable() {
     world.settle();
     assert_eq!(are_restorable(&world), [true; 3]);
 }
+
+#[test]
+fn an_owner_with_a_long_interval_answers_a_new_timeline_early() {
+    let world = World::running(Options { interval_ms: 600_000, ..Options::default() });
+    forced(&world).step(5_000);
+    world.cluster.advance(20_000);
+    world.archiver(1).maintain();
+    assert!(world.archiver(1).is_due());
+    world.archiver(1).sync();
+    assert_eq!(contenders(&world), [1]);
+}
+
+#[test]
+fn members_that_were_left_out_of_a_recovery_do_not_promise_a_restore() {
+    let world = World::running(Options::default());
+    world.cluster.lock().leader = 0;
+    (0..2).for_each(|_| world.settle());
+    assert_eq!(are_restorable(&world), [true; 3]);
+    forced(&world).settle();
+    (0..2).for_each(|_| world.settle());
+    assert_eq!(are_restorable(&world), [false; 3]);
+}

@@ -58,6 +58,7 @@ impl Runbook {
         self.start(&late);
         self.settle(&kept)?;
         self.put_key(late[0])?;
+        self.await_agreement()?;
         self.script.world.revision_min = self.cluster.model.revision;
         self.mount(volumes);
         self.start(&late);
