@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use cetera_etcd::{Code, Tls};
-use cetera_proto::etcdserverpb::MemberListRequest;
+use cetera_proto::etcdserverpb::{MemberListRequest, StatusRequest};
 use futures_util::future::join_all;
 use serde_json::Value;
 
@@ -86,8 +86,10 @@ async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) 
 /// Describes an endpoint that has no status page, such as an etcd member or a proxy. Fails if it serves no cluster.
 async fn identify(session: &Session, endpoint: &str) -> Result<String, String> {
     let client = session.config.plain_builder(endpoint).build().map_err(|error| error.to_string())?;
-    match rpc::quietly(rpc::call(&client, &MemberListRequest { linearizable: false })).await {
-        Ok(list) => Ok(list.header.map(|header| format!("{OF_CLUSTER}{:x}", header.cluster_id)).unwrap_or_default()),
+    match rpc::quietly(rpc::call(&client, &StatusRequest {})).await {
+        Ok(status) => {
+            Ok(status.header.map(|header| format!("{OF_CLUSTER}{:x}", header.cluster_id)).unwrap_or_default())
+        }
         Err(error) if matches!(error.0.code, Code::Unavailable | Code::DeadlineExceeded) => Err(error.to_string()),
         // It may be a metrics port, or require a login.
         Err(_) => Ok(String::new()),
