@@ -26,6 +26,7 @@
 pub(crate) mod bootstrap;
 pub(crate) mod file;
 mod peers;
+pub(crate) mod stop;
 
 use std::fmt;
 use std::sync::Arc;
@@ -35,7 +36,7 @@ use cetera_state::EMPTY_ORIGIN;
 
 pub(crate) use self::file::HistoryFile;
 pub(crate) use self::peers::{Admission, Peers};
-use crate::standing::Stop;
+use self::stop::Stop;
 
 /// The origin of a joiner in a legacy history that has not received a snapshot. Its state is the log applied to an empty state,
 /// which is wrong if the cluster was restored.

@@ -34,13 +34,13 @@ use cetera_state::EtcdFlags;
 use cetera_state::member::Member;
 use cetera_storage::datadir::DataDir;
 use cetera_storage::revlog::RevLogOptions;
-use cetera_storage::vfs::{PinnedVfs, RealVfs, Vfs, list_if_present};
+use cetera_storage::vfs::{RealVfs, Vfs, list_if_present};
 use cetera_storage::wal::{WalOptions, WalReader};
 pub use fast_forward::FastForward;
 pub use publish::publish;
 pub(crate) use root_password::RootPassword;
 
-use crate::auto::directory;
+pub(crate) use self::layout::{REMOVING_LOG, orphaned_log};
 use crate::node_thread::{self, NodeHandle, NodeShell, NodeThreads};
 use crate::peer::PeersHandle;
 use crate::proposer::Proposer;
@@ -71,7 +71,9 @@ impl Machine {
 
     /// Returns the real machine, with a member's data directory pinned.
     pub(crate) fn pinning(data_dir: &Path) -> Result<Machine, String> {
-        PinnedVfs::new(data_dir).map(Machine::with).map_err(|error| format!("{}: {error}", data_dir.display()))
+        cetera_storage::datadir::pin(data_dir)
+            .map(Machine::with)
+            .map_err(|error| format!("{}: {error}", data_dir.display()))
     }
 
     fn with(vfs: impl Vfs) -> Machine {
@@ -181,7 +183,7 @@ pub(crate) fn start_with(
     let joined = joins.then(|| first_start(config)).transpose()?;
     etcd::convert(config, vfs, &dir, &start)?;
     // An orphaned log stays untouched until this member is admitted, because its data volume may only be late.
-    let has_orphan = config.is_auto() && directory::orphaned_log(config, vfs.as_ref(), &dir)?.is_some();
+    let has_orphan = config.is_auto() && orphaned_log(config, vfs.as_ref(), &dir)?.is_some();
     wal_dir::settle(vfs, &dir, config.wal_dir.as_deref().filter(|_| !has_orphan))?;
     let text = |error: recovery::StartError| error.to_string();
     let (opened, remotes) = match recovery::reopen(vfs, &dir, start.clone()).map_err(text)? {

@@ -19,8 +19,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub(crate) use self::occupied::{Need, need_of};
-pub use self::occupied::{find_data, find_neighbor, is_wal_file};
+pub use self::occupied::{find_data, find_neighbor, is_wal_file, pin};
 use crate::vfs::{Lock, Vfs, list_if_present, replace_file};
 use crate::wal::SEGMENT_MAGIC;
 

@@ -17,6 +17,7 @@ mod unreadable;
 
 use std::{io, path::Path, sync::Arc};
 
+pub(crate) use self::pinned::Need;
 pub use self::{memory::MemoryVfs, overlay::OverlayVfs, pinned::PinnedVfs, real::RealVfs};
 
 /// A directory tree of files. All paths are absolute or relative to one root chosen by the caller.

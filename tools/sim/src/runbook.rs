@@ -109,6 +109,8 @@ pub(crate) struct Runbook {
     /// The cluster that the operator works on.
     cluster: Cluster,
     snapshots: Vec<Snapshot>,
+    /// When a request last ended with an unknown outcome.
+    retried_us: Option<u64>,
 }
 
 impl Runbook {
@@ -130,7 +132,7 @@ impl Runbook {
         let mut script = Script::new(World::with(&Plan { members: 0, ..plan.clone() }, options));
         script.poll_us = POLL_US;
         script.world.core.checks.forbids_repairs = true;
-        Self { plan: plan.clone(), script, rng, cluster: Cluster::default(), snapshots: Vec::new() }
+        Self { plan: plan.clone(), script, rng, cluster: Cluster::default(), snapshots: Vec::new(), retried_us: None }
     }
 
     pub(crate) fn into_world(self) -> World {

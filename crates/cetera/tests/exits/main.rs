@@ -107,7 +107,7 @@ fn corruption_is_reported_with_file_and_offset() {
     refused(&data, &["is corrupt at offset", &names[0].display().to_string()]);
 }
 
-/// If the revision log cannot write to its file, the member must exit, and neither hang nor lose a write.
+/// If the revision log cannot create its next file, the member must exit, and neither hang nor lose a write.
 #[test]
 fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -116,11 +116,9 @@ fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
     let value = "v".repeat(100 << 10);
     assert!(put(&member, "key0", &value));
     site::await_record(&data, "key0");
-    let mut files = std::fs::read_dir(data.join("member/log")).expect("listed").map(|file| file.expect("read").path());
-    let segment = files.find(|path| path.to_string_lossy().contains("/segment-")).expect("a segment");
-    let (log, away) = (segment, data.join("member/away"));
-    std::fs::rename(&log, &away).expect("moved");
-    std::fs::create_dir(&log).expect("created");
+    let segments = (1..8).map(|id| data.join(format!("member/log/segment-{id:08x}")));
+    let obstacles: Vec<_> = segments.filter(|path| !path.exists()).collect();
+    obstacles.iter().for_each(|path| std::fs::create_dir(path).expect("created"));
     let mut acknowledged = 1;
     while put(&member, &format!("key{acknowledged}"), &value) {
         acknowledged += 1;
@@ -133,8 +131,7 @@ fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
     let is_complaint = |line: &&str| !expected.iter().any(|other| line.contains(other));
     let complaints: Vec<&str> = text.lines().filter(|line| !line.is_empty()).filter(is_complaint).collect();
     assert!(complaints.len() == 1 && complaints[0].contains("revision log: write segment-"), "{complaints:#?}");
-    std::fs::remove_dir(&log).expect("removed");
-    std::fs::rename(&away, &log).expect("moved back");
+    obstacles.iter().for_each(|path| std::fs::remove_dir(path).expect("removed"));
     let keys = serving(&data).ctl("get --prefix key --keys-only").split_whitespace().count();
     assert!(keys >= acknowledged, "{keys} of {acknowledged}");
 }

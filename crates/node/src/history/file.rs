@@ -9,7 +9,7 @@ use cetera_storage::crc::crc32c;
 use cetera_storage::vfs::{Vfs, read_file, remove_if_present, replace_file};
 
 use super::History;
-use crate::standing::{Cause, Stop};
+use super::stop::{Cause, Stop};
 
 pub(crate) const NAME: &str = "history";
 const SUPERSEDED: &str = "superseded";

@@ -11,9 +11,9 @@ use cetera_raft::{Entry, EntryKind};
 use cetera_state::{Epochs, State};
 use prost::Message as _;
 
+use super::stop::Stop;
 use super::{Conflict, History, HistoryFile, HistoryStatus, REPLAYED_ORIGIN};
 use crate::limits;
-use crate::standing::Stop;
 
 /// Maximum number of tracked conflicts. Only senders that are not members can exceed it.
 const CONFLICTS_MAX: usize = 64;

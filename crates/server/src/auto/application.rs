@@ -53,7 +53,7 @@ impl Application<'_> {
         let lock = recovery::discard_unfinished(self.vfs, dir).map_err(|error| error.to_string())?;
         let vfs = self.vfs.as_ref();
         directory::clear_force_request(vfs, dir)?;
-        let orphan = directory::orphaned_log(self.config, vfs, dir)?;
+        let orphan = crate::bootstrap::orphaned_log(self.config, vfs, dir)?;
         let plan = Plan {
             own: members.iter().find(|member| member.id == member_id).cloned().expect("the list has this member"),
             members: members.clone(),

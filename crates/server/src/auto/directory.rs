@@ -19,11 +19,11 @@ use cetera_node::recovery::ownership::{self, OWNER_FILE};
 use cetera_storage::datadir::{FORMAT_FILE, LOCK_FILE, find_neighbor, is_wal_file};
 use cetera_storage::vfs::{RealVfs, Vfs, list_if_present};
 
+use crate::bootstrap::REMOVING_LOG;
+
 const REMOVED: &str = "removed-";
 /// The prefix until a separate write-ahead log has been moved too.
 const REMOVING: &str = "removing-";
-/// Holds a log without a data directory until all of its files have been moved.
-const REMOVING_LOG: &str = "removing-orphan-wal";
 const STAGING: &str = ".cetera-auto-restore";
 const FORCE: &str = "force-new-cluster";
 
@@ -77,17 +77,7 @@ fn move_log(wal: &Path, target: &Path) -> io::Result<()> {
     files.iter().chain(&owner).try_for_each(|file| rename(&RealVfs, &wal.join(file), &target.join(file)))
 }
 
-/// Returns `--wal-dir` if it holds the log of a member that was in the data directory `dir`, which is now empty.
-pub(crate) fn orphaned_log(config: &Config, vfs: &dyn Vfs, dir: &Path) -> Result<Option<PathBuf>, String> {
-    let Some(wal) = config.wal_dir.as_ref().filter(|wal| !wal_dir::is_same(wal, &dir.join(WAL))) else {
-        return Ok(None);
-    };
-    let is_own = ownership::last_owner(vfs, wal)?.is_some_and(|it| wal_dir::resolve(&it) == wal_dir::resolve(dir));
-    let has_log = names(vfs, wal)?.iter().any(|name| is_wal_file(name) && is_own || name == REMOVING_LOG);
-    Ok((has_log && !ownership::had_log(vfs, dir)?).then(|| wal.clone()))
-}
-
-/// Moves the result of [`orphaned_log`] into a subdirectory.
+/// Moves the result of [`crate::bootstrap::orphaned_log`] into a subdirectory.
 pub(super) fn set_log_aside(wal: &Path) -> Result<(), String> {
     // The process may still be running, on a volume that is no longer mounted here.
     let _lock = RealVfs.lock(&wal.join(LOCK_FILE)).map_err(|error| match error.kind() {

@@ -1,13 +1,31 @@
 //! Adds the parts of etcd's directory layout that platforms test for, and warns about data that the member ignores
 //! or that a platform would delete.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cetera_config::Config;
+use cetera_config::wal_dir::{self, WAL};
 use cetera_interop::directory::Sidecar;
 use cetera_log as log;
+use cetera_node::recovery::ownership;
 use cetera_storage::datadir;
-use cetera_storage::vfs::Vfs;
+use cetera_storage::vfs::{Vfs, list_if_present};
+
+/// Holds a log without a data directory until all of its files have been moved.
+pub(crate) const REMOVING_LOG: &str = "removing-orphan-wal";
+
+/// Returns `--wal-dir` if it holds the log of a member that was in the data directory `dir`, which is now empty.
+pub(crate) fn orphaned_log(config: &Config, vfs: &dyn Vfs, dir: &Path) -> Result<Option<PathBuf>, String> {
+    let Some(wal) = config.wal_dir.as_ref().filter(|wal| !wal_dir::is_same(wal, &dir.join(WAL))) else {
+        return Ok(None);
+    };
+    let is_own = ownership::last_owner(vfs, wal)?.is_some_and(|it| wal_dir::resolve(&it) == wal_dir::resolve(dir));
+    let has_log = list_if_present(vfs, wal)
+        .map_err(|error| format!("{}: {error}", wal.display()))?
+        .iter()
+        .any(|name| datadir::is_wal_file(name) && is_own || name == REMOVING_LOG);
+    Ok((has_log && !ownership::had_log(vfs, dir)?).then(|| wal.clone()))
+}
 
 /// Fails if a sidecar would delete a Cetera member in `dir`, unless the operator has overridden the check.
 pub(super) fn check_unmanaged(config: &Config, vfs: &dyn Vfs, dir: &Path) -> Result<(), String> {

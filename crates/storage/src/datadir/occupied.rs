@@ -1,9 +1,10 @@
 //! Decides whether a directory holds the data of a member, as opposed to unrelated files and empty directories.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::{CHECKPOINT, DataDirError, FORMAT_FILE, LOG, NOTE_FILE, SNAP, WAL, io_error, log_number};
-use crate::vfs::{Vfs, list_if_present};
+use crate::vfs::{Need, PinnedVfs, Vfs, list_if_present};
 
 /// Returns the first entry of the data directory `dir` that is part of a Cetera or etcd member, as a relative path.
 /// If there is none, a new member can be created there without hiding or overwriting anything.
@@ -57,15 +58,13 @@ pub fn find_neighbor(vfs: &dyn Vfs, dir: &Path, is_own: impl Fn(&str) -> bool) -
     children.chain(dir.parent().map(Path::to_owned)).find(is_store)
 }
 
-/// How many of the files in one directory a restart needs.
-#[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Need {
-    Each,
-    Any,
+/// Returns the real file system with the data directory `root` pinned. The directory need not exist yet.
+pub fn pin(root: &Path) -> io::Result<PinnedVfs> {
+    PinnedVfs::new(root, need_of)
 }
 
 /// Classifies a file by its path within a data directory. Returns `None` if a restart can do without it.
-pub(crate) fn need_of(path: &Path) -> Option<Need> {
+fn need_of(path: &Path) -> Option<Need> {
     let parts: Vec<&str> = path.iter().map(|part| part.to_str()).collect::<Option<_>>()?;
     match parts[..] {
         ["member", WAL, name] if name.ends_with(".wal") => Some(Need::Each),

@@ -15,11 +15,19 @@ use rustix::io::Errno;
 
 use super::real::{DIR_MODE, FILE_MODE, RealFile, RealLock, free_bytes_in};
 use super::{File, Lock, Loss, RealVfs, Vfs};
-use crate::datadir::{Need, need_of};
+
+/// How many of the files in one directory a restart needs.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Need {
+    Each,
+    Any,
+}
 
 /// The real file system, with one directory pinned from the first moment that it exists.
 pub struct PinnedVfs {
     root: PathBuf,
+    /// Classifies a file by its path within `root`.
+    need_of: fn(&Path) -> Option<Need>,
     pins: Arc<Mutex<Pins>>,
 }
 
@@ -38,9 +46,8 @@ struct Handle {
 }
 
 impl PinnedVfs {
-    /// Pins the data directory `root`, which need not exist yet.
-    pub fn new(root: &Path) -> io::Result<Self> {
-        Ok(Self { root: std::path::absolute(root)?, pins: Arc::default() })
+    pub(crate) fn new(root: &Path, need_of: fn(&Path) -> Option<Need>) -> io::Result<Self> {
+        Ok(Self { root: std::path::absolute(root)?, need_of, pins: Arc::default() })
     }
 
     fn pins(&self) -> MutexGuard<'_, Pins> {
@@ -95,7 +102,7 @@ impl PinnedVfs {
     }
 
     fn need_of(&self, path: &Path) -> Option<Need> {
-        need_of(path.strip_prefix(&self.root).ok()?)
+        (self.need_of)(path.strip_prefix(&self.root).ok()?)
     }
 
     /// Files count only while `member` is pinned too. Before that, a conversion or a restore may still move them.
@@ -247,13 +254,13 @@ impl Vfs for PinnedVfs {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let file = self.open_with(path, OFlags::RDWR | OFlags::CREATE)?;
         file.try_lock()?;
-        Ok(Box::new(RealLock { _file: file }))
+        Ok(Box::new(RealLock { file }))
     }
 
     fn lock_shared(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let file = self.open_with(path, OFlags::RDONLY)?;
         file.try_lock_shared()?;
-        Ok(Box::new(RealLock { _file: file }))
+        Ok(Box::new(RealLock { file }))
     }
 
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
@@ -283,13 +290,13 @@ impl Vfs for PinnedVfs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::datadir::DataDir;
+    use crate::datadir::{self, DataDir};
 
     const SEGMENT: &str = "member/wal/0000000000000001.wal";
 
     /// Opens a data directory with one segment and two checkpoints.
     fn open(root: &Path) -> (Arc<dyn Vfs>, DataDir) {
-        let vfs: Arc<dyn Vfs> = Arc::new(PinnedVfs::new(root).unwrap());
+        let vfs: Arc<dyn Vfs> = Arc::new(datadir::pin(root).unwrap());
         let mut dir = DataDir::open(Arc::clone(&vfs), root).unwrap();
         dir.lock_wal(vfs.as_ref()).unwrap();
         for name in [SEGMENT, "member/checkpoint/checkpoint-1", "member/checkpoint/copy-1"] {

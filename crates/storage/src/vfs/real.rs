@@ -101,13 +101,13 @@ impl Vfs for RealVfs {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
         file.try_lock()?;
-        Ok(Box::new(RealLock { _file: file }))
+        Ok(Box::new(RealLock { file }))
     }
 
     fn lock_shared(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let file = fs::File::open(path)?;
         file.try_lock_shared()?;
-        Ok(Box::new(RealLock { _file: file }))
+        Ok(Box::new(RealLock { file }))
     }
 
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
@@ -126,10 +126,17 @@ pub(super) fn free_bytes_in(stat: rustix::io::Result<rustix::fs::StatVfs>) -> io
 
 /// An advisory `flock`. The kernel releases it when the descriptor closes, even if the process crashes.
 pub(super) struct RealLock {
-    pub(super) _file: fs::File,
+    pub(super) file: fs::File,
 }
 
 impl Lock for RealLock {}
+
+impl Drop for RealLock {
+    fn drop(&mut self) {
+        // Closing is not enough while another thread's child process holds a copy of the descriptor.
+        let _ = self.file.unlock();
+    }
+}
 
 impl Drop for RealFile {
     fn drop(&mut self) {

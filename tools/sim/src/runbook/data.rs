@@ -46,6 +46,7 @@ impl Runbook {
                 Outcome::Refused(why) if attempt > 0 && ALREADY_DONE.iter().any(|text| why.contains(text)) => {
                     return Ok(None);
                 }
+                other @ Outcome::Unknown(_) => (last, self.retried_us) = (Some(other), Some(self.script.now_us())),
                 other => last = Some(other),
             }
             self.script.wait_us(RETRY_US);
@@ -80,8 +81,14 @@ impl Runbook {
     pub(super) fn put_named(&mut self, machine: usize, key: String) -> Step {
         let value = self.script.long_value(self.rng.skewed(0, 1_500) as usize);
         let lease = if self.rng.chance(300) { self.any_lease().unwrap_or(0) } else { 0 };
+        let started_us = self.script.now_us();
         let response = self.request(machine, &put(&key, value.clone(), lease))?;
-        let mod_revision = response.map_or(0, |response| response.revision());
+        let mut mod_revision = response.map_or(0, |response| response.revision());
+        // An attempt that was given up may still be in flight, and be applied after its retry.
+        if self.retried_us.is_some_and(|at_us| at_us >= started_us) {
+            self.wait_elections(2);
+            mod_revision = self.read(machine)?;
+        }
         let model = &mut self.cluster.model;
         if mod_revision <= model.revision {
             return Err(ScriptError(format!(

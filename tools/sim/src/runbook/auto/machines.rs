@@ -116,7 +116,7 @@ impl Runbook {
         })
     }
 
-    pub(super) fn wait_elections(&mut self, count: u64) {
+    pub(in crate::runbook) fn wait_elections(&mut self, count: u64) {
         self.script.wait_us(count * self.script.world.core.options.election_ms * 1_000);
     }
 

@@ -1,0 +1,40 @@
+//! Describes why a member's data must not be served. [`crate::standing`] makes that decision.
+
+use super::History;
+
+/// The reason that a member neither serves nor archives.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Stop {
+    pub cause: Cause,
+    /// The newer history, or the member's own if its log was reverted.
+    pub newer: History,
+    /// Describes both sides in sentences. Any client can read them, so they contain no addresses.
+    pub explanation: String,
+}
+
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Cause {
+    /// Most voters lack a committed entry. This ends if a member that has it starts.
+    Outdated,
+    /// The cluster grew after this member's data was copied, and the member has not served since.
+    Outgrown,
+    /// The cluster has continued without this data.
+    Superseded,
+}
+
+impl Stop {
+    /// Says how to continue with either side.
+    pub fn remedy(&self) -> &'static str {
+        match self.cause {
+            Cause::Outdated => {
+                "Start a member that has the newer data, or restore the backup. To continue without the newer writes, \
+                 use force-new-cluster on one member."
+            }
+            Cause::Outgrown | Cause::Superseded => {
+                "It keeps its data, but does not serve it. To continue with the newer data, mount that volume, or move \
+                 this directory aside and replace the member. To continue with this data, stop the other cluster, and \
+                 use force-new-cluster on one member."
+            }
+        }
+    }
+}
