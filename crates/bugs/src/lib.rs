@@ -50,16 +50,6 @@ bugs! {
     VoteBeforeDurable = "vote-before-durable",
     /// A member forgets its vote when it restarts.
     VoteForgotten = "vote-forgotten",
-    /// Members elect a log that lacks an entry which they know to be committed.
-    OlderLogElected = "older-log-elected",
-    /// A member whose disk hangs stays ready.
-    ReadyWithHungDisk = "ready-with-hung-disk",
-    /// A member whose disk is full reports no problem.
-    HealthyWithFullDisk = "healthy-with-full-disk",
-    /// The recovery advice counts entries that are only in memory.
-    AdviceCountsUnsynced = "advice-counts-unsynced",
-    /// A member reports a restorable backup although a restore would choose another timeline.
-    RestorableAsGuest = "restorable-as-guest",
     /// A leader serves reads without confirming its leadership.
     ReadWithoutRound = "read-without-round",
     /// A read joins a confirmation round that is already in flight.
@@ -172,6 +162,16 @@ bugs! {
     // Clients.
     /// A write ends with `DeadlineExceeded` at its deadline on the member's clock, which can precede the client's.
     EarlyDeadline = "early-deadline",
+    /// Members elect a log that lacks an entry which they know to be committed.
+    OlderLogElected = "older-log-elected",
+    /// A member whose disk hangs stays ready.
+    ReadyWithHungDisk = "ready-with-hung-disk",
+    /// A member whose disk is full reports no problem.
+    HealthyWithFullDisk = "healthy-with-full-disk",
+    /// The recovery advice counts entries that are only in memory.
+    AdviceCountsUnsynced = "advice-counts-unsynced",
+    /// A member reports a restorable backup although a restore would choose another timeline.
+    RestorableAsGuest = "restorable-as-guest",
 }
 
 impl Bug {
