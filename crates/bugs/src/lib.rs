@@ -162,6 +162,7 @@ bugs! {
     // Clients.
     /// A write ends with `DeadlineExceeded` at its deadline on the member's clock, which can precede the client's.
     EarlyDeadline = "early-deadline",
+    // Old disks and health signals.
     /// Members elect a log that lacks an entry which they know to be committed.
     OlderLogElected = "older-log-elected",
     /// A member whose disk hangs stays ready.
