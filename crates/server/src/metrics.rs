@@ -227,6 +227,14 @@ pub(crate) fn member_name(published: &Published, id: u64) -> &str {
     published.members.iter().find(|member| member.id == id).map_or("", |member| member.name.as_str())
 }
 
+/// Returns whether this member has `--backup-url`, and whether it has `--backup-auto-restore`.
+pub(crate) fn backup_flags() -> (bool, bool) {
+    #[cfg(feature = "backup")]
+    return backup::flags();
+    #[cfg(not(feature = "backup"))]
+    (false, false)
+}
+
 pub(crate) fn backup_problem() -> Option<&'static str> {
     #[cfg(feature = "backup")]
     return backup::problem();

@@ -143,7 +143,7 @@ pub(crate) fn report_in(node: &NodeHandle, reply: Option<Reply>) -> Option<Repor
     if let Some(problem) = crate::metrics::backup_problem().filter(|_| report.problem.is_empty()) {
         problem.clone_into(&mut report.problem);
     }
-    let (has_backup, has_auto_restore) = crate::metrics::backup::flags();
+    let (has_backup, has_auto_restore) = crate::metrics::backup_flags();
     (report.has_backup, report.has_auto_restore) = (Some(has_backup), Some(has_auto_restore));
     report.is_forcing = node.is_forcing().load(Ordering::Relaxed);
     Some(*report)

@@ -31,7 +31,7 @@ pub(crate) fn set(status: Status, auto_restore: Option<AutoRestore>) {
 }
 
 /// Returns whether this member has a backup, and whether it restores that automatically.
-pub(crate) fn flags() -> (bool, bool) {
+pub(super) fn flags() -> (bool, bool) {
     let status = STATUS.lock().unwrap_or_else(PoisonError::into_inner);
     (status.is_some(), status.as_ref().is_some_and(|(_, auto_restore)| auto_restore.is_some()))
 }
