@@ -32,8 +32,9 @@ use crate::metrics;
 use crate::node_thread::NodeHandle;
 
 /// How often each thread looks for work. It is also the precision of a restore by time.
-const FLAGS_INTERVAL: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a member checks the others for `--backup-auto-restore`.
+const FLAGS_INTERVAL: Duration = Duration::from_secs(10);
 /// How often a lasting failure is logged again.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 /// Enough for a few requests to a healthy store, and well within the time that supervisors allow for a shutdown.

@@ -16,10 +16,10 @@ use crate::{Error, retention};
 /// Chunks overlap only after a leader change or a failed upload. One that is forgotten is read again.
 const OWN_CHUNKS_MAX: usize = 4_096;
 
-/// What this member has learned by reading the archive back.
 /// A probe takes three requests.
 pub(super) const PROBE_INTERVAL_MS: u64 = 15_000;
 
+/// What this member has learned by reading the archive back.
 #[derive(Default)]
 pub(super) struct Checked {
     /// The last base that was found intact, and when.
