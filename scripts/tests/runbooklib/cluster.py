@@ -165,6 +165,10 @@ class Cluster:
     def accept_logged(self, pattern: re.Pattern[str], *hosts: Host) -> None:
         """Accepts the log lines that the runbook has provoked so far. A later occurrence still fails it."""
         assert any(pattern.search(host.logged()) for host in hosts), f"no log matches `{pattern.pattern}`"
+        self.ignore_logged(pattern, *hosts)
+
+    def ignore_logged(self, pattern: re.Pattern[str], *hosts: Host) -> None:
+        """Works like `accept_logged`, but does not require a line."""
         self.provoked.update({(host, pattern): len(host.logged()) for host in hosts})
 
     def kill(self) -> None:

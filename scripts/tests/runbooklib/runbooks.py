@@ -253,7 +253,8 @@ def force_with_auto_and_undo(cluster: Cluster) -> None:
         host.read_output("ID", rf"(\w+), started, {host.name},")
         steps.run("member promote", host)
     cluster.check_data(steps, m1)
-    cluster.accept_logged(CONFLICT, *cluster.members)
+    # The members log a conflict only if they exchange a message before the dropped one stops.
+    cluster.ignore_logged(CONFLICT, *cluster.members)
 
 
 def assert_no_leader(host: Host) -> None:
