@@ -25,6 +25,9 @@ use cetera_state::member::Member;
 use crate::history::History;
 pub use crate::history::stop::{Cause, Stop};
 
+/// How long a starting member waits for its own backup archive, or for another member to read one.
+const ARCHIVE_MS: u64 = 5_000;
+
 /// How long a starting member waits for evidence before it votes. The default does not wait.
 #[derive(Copy, Clone, Debug, Default)]
 pub struct Patience {
@@ -39,7 +42,7 @@ pub struct Patience {
 impl Patience {
     /// Returns the server's waits. Members redial a peer every 200 ms, and a sole voter waits for `redials` of those.
     pub fn usual(election_ms: u64, redials: u64, has_archive: bool) -> Self {
-        Self { callers_ms: 250 * redials, voters_ms: 2 * election_ms, archive_ms: has_archive.then_some(5_000) }
+        Self { callers_ms: 250 * redials, voters_ms: 2 * election_ms, archive_ms: has_archive.then_some(ARCHIVE_MS) }
     }
 }
 
@@ -160,7 +163,24 @@ impl Evidence {
         if is_injected(Bug::OlderLogElected) {
             return Position::default();
         }
-        self.archived(own).map_or(self.committed, |end| self.committed.max(position(end)))
+        self.committed.max(self.archived(own).map_or_else(|| self.relayed(), position))
+    }
+
+    /// Returns what other members have found in the archive, if this one is starting and cannot read it.
+    fn relayed(&self) -> Position {
+        let stamps = self.stamps.values().filter(|_| self.archive.is_none() && !self.is_verified && !self.has_started);
+        stamps.map(|stamp| Position(stamp.archived_term, stamp.archived_index)).max().unwrap_or_default()
+    }
+
+    /// Returns the part of a stamp that passes the archive's evidence on.
+    pub(crate) fn relay(&self, own: &Own) -> HistoryStamp {
+        let Position(archived_term, archived_index) = self.archived(own).map(position).unwrap_or_default();
+        let awaits_archive = self.is_reading_archive(own);
+        HistoryStamp { awaits_archive, archived_term, archived_index, ..HistoryStamp::default() }
+    }
+
+    fn is_reading_archive(&self, own: &Own) -> bool {
+        !self.is_verified && self.archive.is_none() && self.patience.archive_ms.is_some_and(|ms| own.elapsed_ms < ms)
     }
 
     /// Returns the earliest end that `own` may be behind, until the archive is verified.
@@ -228,8 +248,8 @@ fn supersession(evidence: &Evidence, own: &Own) -> Option<Stop> {
 
 fn is_inquiring(evidence: &Evidence, own: &Own) -> bool {
     let Patience { callers_ms, voters_ms, archive_ms } = evidence.patience;
-    let awaits_archive = evidence.awaits_archive() && evidence.archive.is_none();
-    if awaits_archive && archive_ms.is_some_and(|ms| own.elapsed_ms < ms) {
+    let awaits_relay = archive_ms.is_none() && !evidence.is_verified && own.elapsed_ms < ARCHIVE_MS;
+    if evidence.is_reading_archive(own) || awaits_relay && evidence.stamps.values().any(|stamp| stamp.awaits_archive) {
         return true;
     }
     let mut others = other_voters(own).peekable();
@@ -254,6 +274,7 @@ fn outdated(evidence: &Evidence, own: &Own) -> Option<Stop> {
     }
     let newer = match evidence.archived(own).filter(|end| position(end) > own.last) {
         Some(end) => format!("backup timeline {} has revision {}", end.timeline, end.revision),
+        None if evidence.relayed() > own.last => format!("the backup archive has entry {}", evidence.relayed().1),
         None => format!("another member has applied entry {}", evidence.committed.1),
     };
     let explanation = format!(

@@ -485,6 +485,14 @@ pub struct HistoryStamp {
     /// The sender, or a member that it works with, has found its log to continue the backup archive.
     #[prost(bool, tag = "10")]
     pub is_verified: bool,
+    /// The sender is starting, and waits for its backup archive.
+    #[prost(bool, tag = "11")]
+    pub awaits_archive: bool,
+    /// The last entry in that archive, while the sender is starting and has not verified it.
+    #[prost(uint64, tag = "12")]
+    pub archived_term: u64,
+    #[prost(uint64, tag = "13")]
+    pub archived_index: u64,
 }
 /// The applied entries of one term.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

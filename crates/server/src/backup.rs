@@ -93,7 +93,8 @@ impl Backup {
         });
         let source = NodeSource::new(running, machine, Duration::from_millis(config.request_timeout_ms()));
         let archiver = Arc::new(Archiver::new(Arc::new(source), store, cipher, options));
-        metrics::backup::set(archiver.status(), None);
+        let prospects = metrics::backup::AutoRestore { obstacle: None, is_partial: false };
+        metrics::backup::set(archiver.status(), auto_restore.as_ref().map(|_| prospects));
         let backup = Backup {
             archiver,
             node: running.handle.clone(),

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::catalog::{self, Catalog};
 use crate::records::{self, Cause, FORMAT, Hex, Manifest, Mark, Timeline};
-use crate::succession::Succession;
+use crate::succession::{SKEW_MS_MAX, Succession, silence_ms};
 use crate::{Error, Store, layout};
 
 /// A listing is not atomic, so one that races with an upload or a cleanup can show a gap that never existed. It is
@@ -84,6 +84,18 @@ impl Archive {
         }
         let claims: Vec<_> = self.catalogs.iter().map(Catalog::claim).collect();
         Succession::of(&claims).contenders.into_iter().map(|at| &self.catalogs[at]).collect()
+    }
+
+    /// Returns how much longer the owner must stay silent before the newest contender counts as its successor. Until
+    /// then, that contender may be a test cluster beside a running owner. `now_ms` is the time since the Unix epoch.
+    pub fn unconfirmed_ms(&self, now_ms: u64) -> u64 {
+        let contenders = self.contenders();
+        let [owner, .., newest] = contenders[..] else { return 0 };
+        let Some(head) = newest.head.as_ref().filter(|_| owner.is_owner) else { return 0 };
+        let silence_ms = silence_ms(owner.head.as_ref(), head.interval_ms.unwrap_or(0));
+        let age_ms =
+            head.mark.time_ms.max(now_ms.saturating_sub(SKEW_MS_MAX)).saturating_sub(newest.timeline.created_ms);
+        silence_ms.saturating_sub(age_ms)
     }
 
     /// Returns the highest revision that any timeline is known to have reached.

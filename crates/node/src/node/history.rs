@@ -8,7 +8,7 @@ use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal};
 use crate::history::{Admission, History};
 use crate::limits;
-use crate::standing::Standing;
+use crate::standing::{Evidence, Standing};
 
 /// Returns whether only a leader or a candidate sends such a message.
 pub(super) fn claims_leadership(body: Option<&Body>) -> bool {
@@ -53,7 +53,11 @@ impl Node {
 
     fn message(&self, to: u64, body: Option<Body>) -> PeerMessage {
         let is_starting = !self.evidence.has_started;
+        let relayed = if is_starting { self.with_evidence(Evidence::relay) } else { HistoryStamp::default() };
         let stamp = HistoryStamp {
+            awaits_archive: relayed.awaits_archive,
+            archived_term: relayed.archived_term,
+            archived_index: relayed.archived_index,
             is_starting,
             is_behind: is_starting && matches!(self.standing, Standing::Behind | Standing::Stopped(_)),
             is_verified: self.evidence.is_verified,

@@ -107,3 +107,19 @@ fn a_reverted_member_resumes_in_the_next_term() {
     assert_eq!(decide(&evidence, &Own { term: 4, ..own(&members, 0) }), Standing::Reverted);
     assert_eq!(decide(&evidence, &Own { term: 5, ..own(&members, 0) }), Standing::Current);
 }
+
+#[test]
+fn a_member_without_an_archive_takes_the_evidence_from_one_that_has_it() {
+    let (members, mut reader, mut evidence) = (voters(3), starting(true), starting(false));
+    let relayed = |reader: &Evidence| HistoryStamp { is_starting: true, ..reader.relay(&own(&members, 0)) };
+    evidence.heard(2, &relayed(&reader));
+    evidence.heard(3, &HistoryStamp { is_behind: true, ..stamp(10) });
+    assert_eq!(decide(&evidence, &own(&members, 4_999)), Standing::Inquiring);
+    assert_eq!(decide(&evidence, &own(&members, 5_000)), Standing::Current);
+    reader.archive = archive(&[end(11)]);
+    evidence.heard(2, &relayed(&reader));
+    assert_eq!(cause(decide(&evidence, &own(&members, 3_000))), Some(Cause::Outdated));
+    reader.is_verified = true;
+    evidence.heard(2, &relayed(&reader));
+    assert_eq!(decide(&evidence, &own(&members, 3_000)), Standing::Current);
+}

@@ -19,6 +19,9 @@ const STAMP: HistoryStamp = HistoryStamp {
     is_starting: false,
     is_behind: false,
     is_verified: false,
+    awaits_archive: false,
+    archived_term: 0,
+    archived_index: 0,
 };
 
 /// Returns three migrating members, the leader and a follower.

@@ -10,6 +10,7 @@ use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
 use cetera_archive::succession::silence_ms;
 use cetera_backup::Access;
 use cetera_log as log;
+use cetera_net::clock;
 use cetera_node::recovery::Start;
 use cetera_state::member::Member;
 use cetera_storage::vfs::Vfs;
@@ -94,6 +95,7 @@ impl Target {
         watch.ends.as_ref().ok_or(IN_USE)?;
         let interval_ms = self.settings.interval.as_millis().try_into().unwrap_or(u64::MAX);
         let wait_ms = contenders.last().map_or(0, |catalog| silence_ms(catalog.head.as_ref(), interval_ms));
+        let wait_ms = wait_ms.max(archive.unconfirmed_ms(clock::unix_ms()));
         watch.since.checked_add(Duration::from_millis(wait_ms)).ok_or_else(|| IN_USE.to_owned())
     }
 }

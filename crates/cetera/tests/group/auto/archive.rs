@@ -30,6 +30,19 @@ impl Site {
         until("the write to be restored", || self.restored_value().contains(value));
     }
 
+    /// Restores a snapshot of the first host on the second, and starts it with the same backup flags.
+    fn start_drill(&mut self) {
+        let (place, file) = (&self.places[1], self.dir.path().join("copy.db"));
+        let list = cluster(&[place]);
+        self.ctl(0, &["snapshot", "save", &file.to_string_lossy()]);
+        let mut restore = Command::new(CETERA);
+        restore.args(["util", "snapshot", "restore"]).arg(&file).arg("--data-dir").arg(&place.data);
+        run(restore.args([&list, "--name", place.name, "--initial-advertise-peer-urls", &place.peer]))
+            .expect("restored");
+        self.start(1, &[&list]);
+        self.ctl(1, &["put", "latest", "staging"]);
+    }
+
     #[track_caller]
     fn restored_value(&self) -> String {
         let dir = tempfile::tempdir_in(self.dir.path()).expect("a directory");
@@ -100,19 +113,12 @@ fn dropped_members_leave_the_archive_to_the_forced_one() {
 fn a_second_installation_never_takes_the_archive_from_an_idle_owner() {
     let mut site = Site::with_backup(1);
     site.put_and_restore(0, "production");
-    let (staging, file) = (cluster(&[&site.places[1]]), site.dir.path().join("copy.db"));
+    let staging = cluster(&[&site.places[1]]);
     site.start(1, &[&staging, "--backup-auto-restore"]);
     site.member(1).await_log("a running cluster still writes to it");
 
-    site.ctl(0, &["snapshot", "save", &file.to_string_lossy()]);
     site.wipe(1);
-    let place = &site.places[1];
-    let mut restore = Command::new(CETERA);
-    restore.args(["util", "snapshot", "restore"]).arg(&file).arg("--data-dir").arg(&place.data);
-    run(restore.args([&staging, "--name", place.name, "--initial-advertise-peer-urls", &place.peer]))
-        .expect("restored");
-    site.start(1, &[&staging]);
-    site.ctl(1, &["put", "latest", "staging"]);
+    site.start_drill();
     assert_eq!(site.await_status(1, "Another cluster owns its backup archive"), Some(1));
     let both = format!("--endpoints={},{}", site.places[0].client, site.places[1].client);
     let output = Command::new(CETERA).args(["status", &both]).output().expect("the binary runs");
@@ -139,4 +145,47 @@ fn a_public_key_alone_does_not_promise_an_automatic_restore() {
     site.member(0).await_log("took and verified a base backup");
     await_page(&site.places[0], "/metrics", "cetera_backup_lag_entries 0\n");
     await_page(&site.places[0], "/metrics", "cetera_backup_restorable 0");
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn one_member_with_the_archive_keeps_the_others_from_serving_old_copies() {
+    let mut site = Site::with_backup(3);
+    let old = [0, 1, 2].map(|at| site.snapshot_volume(at));
+    site.start_all();
+    site.put_and_restore(0, "new");
+    site.members.fill_with(|| None);
+    old.iter().enumerate().for_each(|(at, volume)| site.mount(at, volume));
+    site.start(0, &[]);
+    site.member(0).await_log("starting continuous backup");
+    site.flags.clear();
+    [1, 2].into_iter().for_each(|at| site.start(at, &[]));
+    (0..3).for_each(|at| site.await_refusal(at, "is an old copy"));
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_restore_waits_for_a_slow_owner_instead_of_returning_a_drill() {
+    let mut site = Site::with_backup(1);
+    site.put_and_restore(0, "production");
+    site.start(0, &["--backup-interval=60s"]);
+    site.ctl(0, &["put", "key", "restarted"]);
+    let head = site.dir.path().join("backup/00000001/head.json");
+    until("the slow head", || std::fs::read_to_string(&head).is_ok_and(|head| head.contains("60000")));
+    site.start_drill();
+    site.member(1).await_log("took and verified a base backup");
+    assert!(site.restored_value().contains("production"));
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn an_automatic_restore_is_promised_only_if_every_member_has_the_flag() {
+    let mut site = Site::with_backup(2);
+    site.start(0, &["--backup-auto-restore"]);
+    site.await_status(0, "m1 lacks --backup-auto-restore");
+    await_page(&site.places[1], "/metrics", "cetera_backup_restorable 1");
+    await_page(&site.places[0], "/metrics", "cetera_backup_lag_entries 0\n");
+    await_page(&site.places[0], "/metrics", "cetera_backup_restorable 0");
+    site.start(1, &["--backup-auto-restore"]);
+    await_page(&site.places[0], "/metrics", "cetera_backup_restorable 1");
 }
