@@ -1,5 +1,5 @@
 //! Parses and formats text: URLs, sizes, and Go's durations, numbers and strings, so that flags, errors and JSON match
-//! etcd's. Also sorts as Go does, and redacts private keys.
+//! etcd's. Also sorts as Go does, redacts secrets and escapes users' text.
 //!
 //! This crate is internal to Cetera; see `docs/reference/stability.md`.
 //!
@@ -8,8 +8,10 @@
 #![forbid(unsafe_code)]
 
 mod duration;
+mod escape;
 mod json;
 mod number;
+mod password;
 mod quote;
 mod redact;
 mod size;
@@ -17,8 +19,10 @@ mod sort;
 mod url;
 
 pub use duration::{format_duration, parse_duration, parse_unsigned_duration};
+pub use escape::{escape, escape_json, is_control, message, printable, report_line, shell_word};
 pub use json::{JsonStyle, json_string, write_json_string};
 pub use number::{parse_bool, parse_flag_int, parse_flag_uint, parse_int, parse_uint};
+pub use password::{MASK, check_url_passwords, redact, redact_flag, redact_value};
 pub use quote::{quote, quote_with, scan_quoted};
 pub use redact::redact_keys;
 pub use size::Size;
