@@ -26,7 +26,9 @@ pub use help::options;
 pub use humanize::bytes as bytes_text;
 pub use parse::{Invocation, find, parse_line};
 pub use table::{draw as table_text, draw_left as left_table_text};
-pub use warning::{silence_warnings, warn, warn_always, warn_ignored};
+pub use warning::{is_silent, silence_warnings, warn, warn_always, warn_ignored};
+
+use cetera_formats::{message, report_line};
 
 use crate::exit::{ERROR, Exit};
 
@@ -121,7 +123,7 @@ pub fn main(root: &'static Command, args: Vec<OsString>) -> i32 {
         Ok(()) => 0,
         Err(Exit { code, text: None }) => code,
         Err(Exit { code, text: Some(text) }) => {
-            let _ = writeln!(std::io::stderr(), "Error: {}", redact_keys(&text));
+            report::note(format_args!("Error: {text}"));
             code
         }
     }
@@ -141,7 +143,7 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     {
         let word = String::from_utf8_lossy(word);
         let text = suggest::unknown_command(root, &word);
-        return fail(root, &text, &format!("Run '{} --help' for usage.\n", root.name()));
+        return print_failure(root, &text, &format!("Run '{} --help' for usage.\n", root.name()));
     }
     let invocation = match Invocation::parse(&path, rest) {
         Ok(invocation) => invocation,
@@ -165,7 +167,7 @@ pub fn run_help(invocation: &Invocation) -> Result<(), Exit> {
     let root = invocation.path[0];
     let (path, rest) = find(root, invocation.args.clone());
     if path.len() == 1 && !rest.is_empty() {
-        let topic: Vec<_> = rest.iter().map(|a| format!("`{}`", String::from_utf8_lossy(a))).collect();
+        let topic: Vec<_> = rest.iter().map(|a| format!("`{}`", report_line(&String::from_utf8_lossy(a)))).collect();
         let _ = write!(std::io::stderr(), "Unknown help topic [{}]\n{}", topic.join(" "), help::usage(&path));
         return Ok(());
     }
@@ -185,7 +187,10 @@ pub fn misused(invocation: &Invocation, error: &str) -> Result<(), Exit> {
 }
 
 fn fail(root: &Command, error: &str, usage: &str) -> Result<(), Exit> {
-    let error = redact_keys(error);
+    print_failure(root, &message(error), usage)
+}
+
+fn print_failure(root: &Command, error: &str, usage: &str) -> Result<(), Exit> {
     let again = if root.is_terse { format!("Error: {error}\n") } else { String::new() };
     let _ = std::io::stderr().write_all(format!("Error: {error}\n{usage}{again}").as_bytes());
     Err(Exit::silent(ERROR))

@@ -56,7 +56,12 @@ impl Invocation {
             0 => format!("{name} takes no arguments"),
             _ => format!("{name} takes at most {count} arguments; put quotes around an argument that contains spaces"),
         };
-        crate::warn_ignored(self.args.get(count..).unwrap_or_default(), &reason);
+        let mut surplus = self.args.get(count..).unwrap_or_default().to_vec();
+        // They may be the rest of a password, as in `--user name password`.
+        if self.flags.changed("user") || self.flags.changed("password") {
+            surplus.fill(go::MASK.into());
+        }
+        crate::warn_ignored(&surplus, &reason);
     }
 
     /// Warns about those of the flags `names` that are set.
@@ -125,11 +130,11 @@ fn word_position(path: &[&'static Command], args: &[Vec<u8>]) -> Option<usize> {
 
 fn set_long(values: &mut Values, arg: &[u8], rest: &mut impl Iterator<Item = Vec<u8>>) -> Result<(), String> {
     if matches!(arg.first(), Some(b'-' | b'=')) {
-        return Err(format!("bad flag syntax: --{}", String::from_utf8_lossy(arg)));
+        return Err(format!("bad flag syntax: --{}", go::redact_flag(&String::from_utf8_lossy(arg))));
     }
     let mut parts = arg.splitn(2, |byte| *byte == b'=');
     let name = String::from_utf8_lossy(parts.next().unwrap_or_default());
-    let flag = *values.find(&name).ok_or_else(|| format!("unknown flag: --{name}"))?;
+    let flag = *values.find(&name).ok_or_else(|| format!("unknown flag: --{}", go::redact_flag(&name)))?;
     let value = match parts.next() {
         Some(value) => value.to_vec(),
         None if flag.kind == Kind::Bool => b"true".to_vec(),
@@ -145,7 +150,7 @@ fn set_letters(values: &mut Values, text: &str, next: &mut dyn FnMut() -> Option
     while let Some(letter) = rest.chars().next() {
         let all = rest;
         rest = &rest[letter.len_utf8()..];
-        let unknown = || format!("unknown shorthand flag: '{letter}' in -{all}");
+        let unknown = || format!("unknown shorthand flag: '{letter}' in -{}", redact_letters(values, all));
         let flag = *values.find_letter(letter).ok_or_else(unknown)?;
         if let Some(value) = rest.strip_prefix('=') {
             return set(values, &flag, value);
@@ -160,6 +165,16 @@ fn set_letters(values: &mut Values, text: &str, next: &mut dyn FnMut() -> Option
         }
     }
     Ok(())
+}
+
+/// Returns unknown short flags without a possible password, such as that in `-pPASSWORD` or `-uNAME:PASSWORD`.
+fn redact_letters(values: &Values, letters: &str) -> String {
+    match letters.split_at_checked(1) {
+        // This is a long flag with one dash.
+        _ if values.find(letters.split('=').next().unwrap_or_default()).is_some() => go::redact_value(letters),
+        Some((letter @ ("p" | "u"), rest)) if !rest.is_empty() => format!("{letter}{}", go::MASK),
+        _ => go::redact_flag(letters),
+    }
 }
 
 fn set(values: &mut Values, flag: &Flag, value: &str) -> Result<(), String> {

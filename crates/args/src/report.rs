@@ -1,8 +1,11 @@
 //! Supports the commands that report text from servers, files and archives, which a terminal must not interpret.
 
 use std::ffi::OsString;
-use std::fmt::Write as _;
+use std::fmt::Display;
 use std::io::Write as _;
+
+pub use cetera_formats::{escape, is_control};
+use cetera_formats::{escape_json, message};
 
 use crate::Command;
 use crate::exit::{ERROR, Exit, READER_GONE};
@@ -22,31 +25,14 @@ pub fn main(root: &'static Command, args: Vec<OsString>, printable: fn(&str) -> 
     }
 }
 
-/// Escapes the characters that a terminal would interpret.
-pub fn escape(text: &str) -> String {
-    let mut out = String::new();
-    for c in text.chars() {
-        if is_control(c) { out.extend(c.escape_default()) } else { out.push(c) }
-    }
-    out
+/// Prints a [`message`] on stderr.
+pub fn note(text: impl Display) {
+    let _ = writeln!(std::io::stderr(), "{}", message(&text.to_string()));
 }
 
-/// Escapes the same characters in serialized JSON, which escapes only the ASCII controls, and ends the line.
+/// Escapes the controls in serialized JSON, and ends the line.
 pub fn json_line(json: &str) -> String {
-    let mut out = String::new();
-    for c in json.chars() {
-        if is_control(c) {
-            let _ = write!(out, "\\u{:04x}", u32::from(c));
-        } else {
-            out.push(c);
-        }
-    }
-    out + "\n"
-}
-
-/// Includes the characters that break lines or reorder text.
-pub fn is_control(c: char) -> bool {
-    c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    format!("{}\n", escape_json(json))
 }
 
 /// Like [`crate::bytes_text`], for an unsigned size.

@@ -6,7 +6,7 @@ use cetera_formats as go;
 const DISTANCE: usize = 2;
 
 pub(super) fn unknown_command(root: &Command, typed: &str) -> String {
-    let mut text = format!("unknown command {} for \"{}\"", go::quote(typed.as_bytes()), root.name());
+    let mut text = format!("unknown command {} for \"{}\"", go::quote(go::redact_value(typed).as_bytes()), root.name());
     let lower = typed.to_lowercase();
     let like = |command: &&Command| {
         let name = command.name().to_lowercase();

@@ -1,10 +1,9 @@
 //! Warns about input that a command accepts, as etcd's tools do, but does not use.
 
 use std::fmt::Display;
-use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cetera_formats::{quote, redact_keys};
+use cetera_formats::{quote, redact};
 
 /// A warning shows only this much of the input, so that it stays readable.
 const SHOWN_CHARS_MAX: usize = 80;
@@ -16,7 +15,8 @@ pub fn silence_warnings() {
     IS_SILENT.store(true, Ordering::Relaxed);
 }
 
-pub(crate) fn is_silent() -> bool {
+/// Returns whether the process runs under the name of one of etcd's tools.
+pub fn is_silent() -> bool {
     IS_SILENT.load(Ordering::Relaxed)
 }
 
@@ -29,7 +29,7 @@ pub fn warn(text: impl Display) {
 
 /// Prints a warning that cannot be silenced, for a command that etcd's tools lack or a failure that they miss.
 pub fn warn_always(text: impl Display) {
-    let _ = writeln!(std::io::stderr(), "Warning: {text}");
+    crate::report::note(format_args!("Warning: {text}"));
 }
 
 /// Warns that `words` are ignored, unless there are none.
@@ -37,7 +37,7 @@ pub fn warn_ignored(words: &[Vec<u8>], reason: &str) {
     if words.is_empty() {
         return;
     }
-    let text = redact_keys(&String::from_utf8_lossy(&words.join(&b' '))).into_owned();
+    let text = redact(&String::from_utf8_lossy(&words.join(&b' '))).into_owned();
     let shown: String = text.chars().take(SHOWN_CHARS_MAX).collect();
     let more = if shown.len() < text.len() { "..." } else { "" };
     warn(format_args!("ignoring {}{more}: {reason}", quote(shown.as_bytes())));

@@ -2,8 +2,7 @@
 
 use std::io::Write;
 
-use cetera_formats::json_string;
-use cetera_formats::redact_keys;
+use cetera_formats::{escape_json, json_string, redact};
 use jiff::Timestamp;
 
 /// Writes one line. The values in `fields` must already be JSON.
@@ -16,7 +15,7 @@ pub fn line(level: &str, logger: Option<&str>, message: &str, fields: &[(&str, S
     for (name, value) in fields {
         line += &format!(",\"{name}\":{value}");
     }
-    let _ = writeln!(std::io::stderr(), "{}}}", redact_keys(&line));
+    let _ = writeln!(std::io::stderr(), "{}}}", escape_json(&redact(&line)));
 }
 
 fn timestamp(now: Timestamp) -> String {
