@@ -3,6 +3,7 @@ import { ApiError } from "./api/http";
 import { logIn } from "./api/server";
 import { session } from "./api/session";
 import { isDirty } from "./keys/editing";
+import { plainText } from "./text";
 import { reason } from "./ui/notice";
 import { FormError } from "./ui/FormError";
 import { words } from "./words";
@@ -32,7 +33,7 @@ export function Login() {
         <h1>{login.title}</h1>
         <p>{login.why}</p>
         {isDirty.value && (
-          <p class="message warn">{session.value ? login.editKept(session.value.user) : login.editLost}</p>
+          <p class="message warn">{session.value ? login.editKept(plainText(session.value.user)) : login.editLost}</p>
         )}
         <label>
           <span>{login.user}</span>

@@ -4,6 +4,7 @@ import { permissions } from "./api/permissions";
 import { hasLeader, isReadOnly, status } from "./api/server";
 import { logOut, session } from "./api/session";
 import { go, route, views } from "./route";
+import { plainText } from "./text";
 import { switchTheme, theme } from "./theme";
 import { Icon } from "./ui/Icon";
 import { choose, language, words } from "./words";
@@ -66,7 +67,7 @@ export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: ()
       <div class="tools">
         {session.value && (
           <button type="button" class="quiet" title={text.login.leave} onClick={logOut}>
-            <Icon name="user" /> <span class="user">{session.value.user}</span>
+            <Icon name="user" /> <bdi class="user">{plainText(session.value.user)}</bdi>
           </button>
         )}
         <button

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { encode, fromBase64, prefixEnd, toBase64 } from "./bytes";
-import { hexId, pieces, plain, size } from "./text";
+import { hexId, pieces, plain, size, valuePieces } from "./text";
 
 test("invisible characters are escaped", () => {
   for (const [text, shown] of [
@@ -18,6 +18,15 @@ test("invisible characters are escaped", () => {
     { text: "\\xff\\xfe", isEscape: true },
     { text: "b", isEscape: false },
   ]);
+});
+
+test("a long name loses its middle, between characters", () => {
+  expect(plain(encode("键".repeat(100_000)))).toBe(`${"键".repeat(86)}…(299 kB)…${"键".repeat(85)}`);
+});
+
+test("a value keeps its layout, and shows other controls as escapes", () => {
+  const shown = valuePieces("a\tb\r\nc\rd\u202e\x9b👩\u200d💻\n").map(({ text }) => text);
+  expect(shown).toEqual(["a\tb\r\nc", "\\r", "d", "\\u{202e}\\u{9b}", "👩\u200d💻\n"]);
 });
 
 test("base64 round-trips, and prefix ranges match etcd's", () => {

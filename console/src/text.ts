@@ -1,48 +1,65 @@
-import { decode, type Bytes } from "./bytes";
+/** Prepares keys, names, values and numbers for display. All untrusted text reaches the page through this module. */
+import { decode, encode, type Bytes } from "./bytes";
 
 /** A run of displayed text. */
 export interface Piece {
   text: string;
-  /** Whether it is an escape sequence for invisible or invalid characters. */
+  /** Whether it stands for invisible, invalid or omitted characters. */
   isEscape: boolean;
 }
 
-/**
- * Characters that are shown as escapes: control, zero-width and bidirectional characters, which could make one key look
- * like another.
- */
-const HIDDEN = /\p{C}|\p{Zl}|\p{Zp}|[\u115f\u1160\u3164\uffa0]|\u034f|\u17b4|\u17b5/u;
+/** Runs of control, zero-width and bidirectional characters, which could make one name look like another. */
+const HIDDEN = /((?:[\p{C}\p{Zl}\p{Zp}\u115f\u1160\u3164\uffa0]|\u034f|\u17b4|\u17b5)+)/u;
+/** Runs of characters that could forge or reorder the lines of a value. Emoji and some scripts need zero-width ones. */
+const CONTROLS = /((?:(?![\t\n]|\r\n|\r$)[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}])+)/u;
+const NOT_ASCII = /([^ -~]+)/;
 
-/** Splits bytes into printable text and escapes, for display on one line. */
-export function pieces(bytes: Bytes): Piece[] {
+/** A longer name loses its middle, so that the cost of a row does not depend on its key. */
+const NAME_MAX = 1024;
+const END_LENGTH = 256;
+
+/** Returns the text, unless it is invalid UTF-8 or has characters that are shown as escapes. */
+export function printable(bytes: Bytes): string | undefined {
   const text = decode(bytes);
-  const units = text === undefined ? Array.from(bytes, byteUnit) : Array.from(text, textUnit);
-  const merged: Piece[] = [];
-  for (const unit of units) {
-    const last = merged.at(-1);
-    if (last && last.isEscape === unit.isEscape) last.text += unit.text;
-    else merged.push(unit);
+  return text === undefined || HIDDEN.test(text) ? undefined : text;
+}
+
+/** Splits a key or name into printable text and escapes, for display on one line. */
+export function pieces(bytes: Bytes, lengthMax = NAME_MAX): Piece[] {
+  if (bytes.length > lengthMax) {
+    const [head, tail] = [characterAt(bytes, END_LENGTH), characterAt(bytes, bytes.length - END_LENGTH)];
+    const gap = { text: `…(${size(tail - head)})…`, isEscape: true };
+    return [...pieces(bytes.slice(0, head)), gap, ...pieces(bytes.slice(tail))];
   }
-  return merged;
+  const text = decode(bytes);
+  return text === undefined ? split(bytes, NOT_ASCII, byteEscape) : split(text, HIDDEN, textEscape);
 }
 
 /** Returns `pieces` as a single string. */
-export function plain(bytes: Bytes): string {
-  return pieces(bytes)
+export function plain(bytes: Bytes, lengthMax = NAME_MAX): string {
+  return pieces(bytes, lengthMax)
     .map((piece) => piece.text)
     .join("");
 }
 
-function textUnit(character: string): Piece {
-  if (!HIDDEN.test(character)) return { text: character, isEscape: false };
-  const code = character.codePointAt(0) ?? 0;
-  return { text: code < 0x80 ? byteEscape(code) : `\\u{${code.toString(16)}}`, isEscape: true };
+/** Applies `plain` to a name or message that the API returns as a string. */
+export const plainText = (text: string): string => plain(encode(text));
+
+/** Splits lines of a value into text and escapes. */
+export const valuePieces = (text: string): Piece[] => split(text, CONTROLS, textEscape);
+
+function split(text: string, runs: RegExp, escape: (code: number) => string): Piece[] {
+  const escaped = (run: string) => Array.from(run, (character) => escape(character.codePointAt(0) ?? 0)).join("");
+  return text
+    .split(runs)
+    .map((run, at) => (at % 2 ? { text: escaped(run), isEscape: true } : { text: run, isEscape: false }))
+    .filter((piece) => piece.text !== "");
 }
 
-function byteUnit(byte: string): Piece {
-  const code = byte.charCodeAt(0);
-  return code >= 0x20 && code < 0x7f ? { text: byte, isEscape: false } : { text: byteEscape(code), isEscape: true };
-}
+/** Moves an offset past the rest of the UTF-8 character that it falls in. */
+const characterAt = (bytes: Bytes, at: number): number => at + `${bytes.slice(at, at + 3)} `.search(/[^\x80-\xbf]/);
+
+const textEscape = (code: number): string => (code < 0x80 ? byteEscape(code) : `\\u{${code.toString(16)}}`);
 
 function byteEscape(code: number): string {
   const short = { 9: "\\t", 10: "\\n", 13: "\\r" }[code];

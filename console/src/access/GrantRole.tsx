@@ -1,7 +1,6 @@
 import { useState } from "preact/hooks";
 import { grantRole, listRoles, ROOT } from "../api/auth";
-import { encode } from "../bytes";
-import { plain } from "../text";
+import { plainText } from "../text";
 import { ActionDialog } from "../ui/ActionDialog";
 import { useLoaded } from "../ui/loaded";
 import { LoadError } from "../ui/LoadError";
@@ -20,15 +19,7 @@ export function GrantRole({ user, held, onClose }: { user: string; held: string[
     <ActionDialog title={text.grant} disabled={!role} run={() => grantRole(user, role)} onClose={onClose}>
       <Name name={user} />
       <LoadError error={error} onRetry={reload} />
-      {role && (
-        <Choice
-          label={text.role}
-          options={options}
-          describe={(each) => plain(encode(each))}
-          value={role}
-          onChange={choose}
-        />
-      )}
+      {role && <Choice label={text.role} options={options} describe={plainText} value={role} onChange={choose} />}
       {all && !role && <p>{text.hasAll}</p>}
       {role === ROOT && <p class="message warn">{text.grantRoot}</p>}
     </ActionDialog>

@@ -1,3 +1,4 @@
+import { plainText } from "../text";
 import { useLoaded } from "../ui/loaded";
 import { words } from "../words";
 
@@ -30,13 +31,17 @@ export function Health({ version }: { version: number }) {
       <header>
         <h2 id="health-title">{text.title}</h2>
         {status && <span class={`badge health-${state}`}>{text[state]}</span>}
-        {status && <span lang="en">{status.summary}</span>}
+        {status && <span lang="en">{plainText(status.summary)}</span>}
         {error !== undefined && <span class="dim">{text.unknown}</span>}
       </header>
       {status && status.details.length > 0 && (
         <ul lang="en">
           {status.details.map((detail) => (
-            <li key={detail}>{detail.split("`").map((part, at) => (at % 2 ? <code key={at}>{part}</code> : part))}</li>
+            <li key={detail}>
+              {plainText(detail)
+                .split("`")
+                .map((part, at) => (at % 2 ? <code key={at}>{part}</code> : part))}
+            </li>
           ))}
         </ul>
       )}

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { moveLeader, type Alarm, type Member, type Progress, type SlowDisk } from "../api/cluster";
 import { mayMaintain } from "../api/permissions";
 import { status } from "../api/server";
-import { count, hexId, size } from "../text";
+import { count, hexId, plainText, size } from "../text";
 import { notify, notifyError } from "../ui/notice";
 import { words } from "../words";
 
@@ -46,7 +46,7 @@ export function Members({ members, progress, slowDisks, alarms, onChange }: Prop
       {alarms.map((alarm) => (
         <p class="message error" role="alert" key={`${alarm.member} ${alarm.kind}`}>
           <strong>{alarm.kind}</strong>{" "}
-          {cluster.alarm(members.find(({ id }) => id === alarm.member)?.name ?? hexId(alarm.member))}
+          {cluster.alarm(plainText(members.find(({ id }) => id === alarm.member)?.name ?? hexId(alarm.member)))}
         </p>
       ))}
       <div class="table">
@@ -71,7 +71,7 @@ export function Members({ members, progress, slowDisks, alarms, onChange }: Prop
                     <i
                       class={`dot ${leads || member.id === now?.member || known?.isActive ? "" : known ? "gone" : "unknown"}`}
                     />{" "}
-                    {member.name || hexId(member.id)}
+                    <bdi>{plainText(member.name) || hexId(member.id)}</bdi>
                     {member.id === now?.member && <span class="dim"> {cluster.thisOne}</span>}
                     {slow && (
                       <>
@@ -101,7 +101,7 @@ export function Members({ members, progress, slowDisks, alarms, onChange }: Prop
                     </td>
                   )}
                   <td>
-                    <code>{member.clientUrls.join(" ")}</code>
+                    <code>{plainText(member.clientUrls.join(" "))}</code>
                   </td>
                   {mayMaintain.value && tellsOthers && (
                     <td>
@@ -120,7 +120,7 @@ export function Members({ members, progress, slowDisks, alarms, onChange }: Prop
       </div>
       {!iLead && leader && leaderUrl && (
         <p class="foot dim">
-          {cluster.leaderKnows} <a href={`${leaderUrl}/ui/#/cluster`}>{leader.name}</a>
+          {cluster.leaderKnows} <a href={`${leaderUrl}/ui/#/cluster`}>{plainText(leader.name)}</a>
         </p>
       )}
     </section>

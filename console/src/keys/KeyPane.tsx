@@ -85,7 +85,7 @@ export function KeyPane({ name }: { name: Bytes }) {
           class="quiet square"
           aria-label={copyWord}
           title={copyWord}
-          onClick={() => void copy(decode(name) ?? plain(name))}
+          onClick={() => void copy(decode(name) ?? plain(name, Infinity))}
         >
           <Icon name="copy" />
         </button>

@@ -3,7 +3,7 @@
  * `etcdctl get` yields the elements of its `kvs` array and then itself. `JSON.parse` parses each object.
  */
 import { decode, encode, type Bytes } from "../bytes";
-import { plain } from "../text";
+import { plainText } from "../text";
 import { LineError } from "./format";
 
 export type Place = "top" | "array" | "response";
@@ -131,7 +131,7 @@ function interpret(text: Bytes, members: [Bytes, Bytes][], line: number, place: 
   const sources = new Map<string, string>();
   for (const [name, source] of named) {
     const isKnown = (isResponse ? RESPONSE_FIELDS : FIELDS).includes(name);
-    if (!isKnown) throw new LineError(line, "unknown", plain(encode(name.slice(0, NAME_MAX))));
+    if (!isKnown) throw new LineError(line, "unknown", plainText(name.slice(0, NAME_MAX)));
     if (sources.has(name)) throw new LineError(line, "repeated", name);
     sources.set(name, source);
   }

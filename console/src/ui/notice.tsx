@@ -2,6 +2,7 @@
 import { effect, signal } from "@preact/signals";
 import { ConnectionError, ApiError } from "../api/http";
 import { loginWanted } from "../api/session";
+import { plainText } from "../text";
 import { words } from "../words";
 
 interface Notice {
@@ -26,8 +27,8 @@ export function notify(text: string, isError = false): void {
 /** Returns the message to display for an error. */
 export function reason(error: unknown): string {
   const { forbidden, failed, lost } = words.value;
-  if (error instanceof ApiError) return error.isForbidden ? forbidden : failed(error.message);
-  return error instanceof ConnectionError ? lost : failed(String(error));
+  if (error instanceof ApiError) return error.isForbidden ? forbidden : failed(plainText(error.message));
+  return error instanceof ConnectionError ? lost : failed(plainText(String(error)));
 }
 
 export const notifyError = (error: unknown): void => notify(reason(error), true);
