@@ -9,6 +9,8 @@ import { NO_SCHEMA } from "./kubernetes/schema";
 const LENGTH_MAX = 200_000;
 /** Beyond this many edits, the whole value is shown as replaced. */
 const EDITS_MAX = 2000;
+/** A diff can compare every line once per edit, so values with many lines are allowed fewer edits. */
+const COMPARISONS_MAX = 10_000_000;
 /** The number of context lines around each change. */
 const AROUND = 3;
 
@@ -27,7 +29,8 @@ export function compare(
   const [old, now] = [before, after].map((value) => manifest(value, options) ?? textOf(value));
   if (old === undefined || now === undefined) return "binary";
   const ended = (text: string) => (text === "" || text.endsWith("\n") ? text : `${text}\n`);
-  const changes = diffLines(ended(old), ended(now), { maxEditLength: EDITS_MAX }) ?? [
+  const maxEditLength = Math.min(EDITS_MAX, COMPARISONS_MAX / (old + now).split("\n").length);
+  const changes = diffLines(ended(old), ended(now), { maxEditLength }) ?? [
     { value: old, removed: true, added: false },
     { value: now, removed: false, added: true },
   ];

@@ -1,36 +1,41 @@
-/** Deeper levels are not indented further, because the output would grow quadratically. */
-const INDENT_MAX = 64;
+/** Formats JSON by its tokens, because parsing and serializing would round large numbers and drop duplicate names. */
 
-/**
- * Pretty-prints JSON, or returns `undefined` if it is invalid. It works on tokens, because parsing and serializing
- * would round large numbers and drop duplicate names.
- */
-export function prettyPrint(text: string): string | undefined {
+/** Indentation grows with depth, so a value that needs more spaces than this is shown without any. */
+export const SPACES_MAX = 8 << 20;
+
+function isJson(text: string): boolean {
   try {
     JSON.parse(text);
+    return true;
   } catch {
-    return undefined;
+    return false;
   }
-  const tokens = text.match(/"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [];
+}
+
+/** Returns the tokens, or `undefined` if the text is not JSON. */
+export const tokenize = (text: string): string[] | undefined =>
+  isJson(text) ? (text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? []) : undefined;
+
+/** Pretty-prints JSON, or returns `undefined` if it is invalid. */
+export function prettyPrint(text: string): string | undefined {
+  const tokens = tokenize(text);
+  if (!tokens) return undefined;
   const out: string[] = [];
-  let depth = 0;
-  const line = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
-  for (const [at, token] of tokens.entries()) {
-    const previous = tokens[at - 1];
-    const opened = previous === "{" || previous === "[";
-    if (token === "}" || token === "]") {
-      depth--;
-      if (!opened) out.push(line());
-    } else if (opened) {
-      out.push(line());
+  let [depth, spaces, previous] = [0, 0, ""];
+  for (const token of tokens) {
+    const [opened, closes] = [previous === "{" || previous === "[", token === "}" || token === "]"];
+    if (opened) depth++;
+    if (closes) depth--;
+    if (opened !== closes || previous === ",") {
+      spaces += 2 * depth;
+      if (spaces > SPACES_MAX) return text;
+      out.push(`\n${"  ".repeat(depth)}`);
     }
-    if (token === "{" || token === "[") depth++;
-    out.push(token);
-    if (token === ",") out.push(line());
-    if (token === ":") out.push(" ");
+    out.push(token === ":" ? ": " : token);
+    previous = token;
   }
   return out.join("");
 }
 
 /** Returns whether the text is a JSON object or array. Scalars read better as plain text. */
-export const isStructured = (text: string): boolean => /^\s*[[{]/.test(text) && prettyPrint(text) !== undefined;
+export const isStructured = (text: string): boolean => /^\s*[[{]/.test(text) && isJson(text);

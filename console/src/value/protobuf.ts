@@ -24,20 +24,21 @@ export function scan(bytes: Bytes): { found: Field[]; isComplete: boolean } {
     }
     return undefined;
   };
+  /** Reads a tag or a length. Most have one byte, and need no `bigint`. */
+  const count = (): number => (bytes.charCodeAt(at) < 0x80 ? bytes.charCodeAt(at++) : Number(varint() ?? Infinity));
   const fixed = (width: number): bigint | undefined => {
     const part = bytes.slice(at, (at += width));
     if (part.length < width) return undefined;
     return Array.from(part).reduceRight((value, byte) => (value << 8n) | BigInt(byte.charCodeAt(0)), 0n);
   };
   while (at < bytes.length) {
-    const tag = varint();
-    if (tag === undefined || tag >> 3n === 0n || tag >> 32n !== 0n) return incomplete;
-    const number = Number(tag >> 3n);
-    const wire = Number(tag & 7n);
+    const tag = count();
+    if (tag < 8 || tag >= 2 ** 32) return incomplete;
+    const [number, wire] = [tag >>> 3, tag & 7];
     if (wire === 2) {
-      const length = varint();
-      if (length === undefined) return incomplete;
-      const end = at + Number(length);
+      const length = count();
+      if (length === Infinity) return incomplete;
+      const end = at + length;
       found.push({ number, kind: "bytes", value: bytes.slice(at, end) });
       at = end;
       continue;

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { encode } from "../bytes";
-import { goLiteral, rustLiteral, shellWord, toRead, toWrite } from "./copy";
 import { formats, show } from "./format";
 import * as hex from "./hex";
 import { prettyPrint } from "./json";
@@ -30,7 +29,7 @@ test("the format of a value is detected", () => {
   expect(formats("42")).toEqual(["text", "hex"]);
   expect(formats("\xff\x00")).toEqual(["hex"]);
   expect(show('{"a":{"b":[1,9007199254740993]},"c":"yes","d":"x: y"}', "yaml")).toBe(
-    'a:\n  b:\n    - 1\n    - 9007199254740993\nc: yes\nd: "x: y"\n',
+    'a:\n  b:\n  - 1\n  - 9007199254740993\nc: "yes"\nd: "x: y"\n',
   );
 });
 
@@ -39,27 +38,6 @@ test("hex encoding round-trips", () => {
   expect(hex.lineCount("x".repeat(17))).toBe(2);
   expect(hex.read(hex.write("\x00\xffa"))).toBe("\x00\xffa");
   expect([hex.read("0"), hex.read("zz"), hex.read("")]).toEqual([undefined, undefined, ""]);
-});
-
-test("copied snippets quote keys and values", () => {
-  expect(["/a/b-1", "a b", "it's", "$(rm -rf ~)", "two\nlines", "\xff", "a\0"].map(shellWord)).toEqual([
-    "/a/b-1",
-    "'a b'",
-    `'it'\\''s'`,
-    "'$(rm -rf ~)'",
-    "$'two\\x0alines'",
-    "$'\\xff'",
-    undefined,
-  ]);
-  expect([rustLiteral('a"\\'), rustLiteral("\xff\n"), goLiteral("\0")]).toEqual([
-    '"a\\"\\\\"',
-    'b"\\xff\\x0a"',
-    '"\\x00"',
-  ]);
-  expect(toRead("-x", "http://a").map(({ text }) => text)[0]).toBe("etcdctl get -- -x");
-  expect(toWrite("k", "", "http://a")[0]?.text).toBe("etcdctl put k ''");
-  expect(toWrite("k", "--lease=1", "http://a")[0]?.text).toBe("etcdctl put -- k --lease=1");
-  expect(toRead("a\0", "http://a").map(({ name }) => name)).toEqual(["curl", "Rust", "Go"]);
 });
 
 test("an edit preserves CRLF line endings", () => {

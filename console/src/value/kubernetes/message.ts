@@ -12,10 +12,7 @@ const DEPTH_MAX = 32;
 export function decodeMessage(found: Field[], message: Message, schema: Schema, depth = 0): Mapping {
   const object: Mapping = {};
   const groups = byNumber(found);
-  for (const [number, [name, type, omit]] of Object.entries(message)) {
-    // Go prints nil as null. A missing field of any other type is newer than the server that wrote the object.
-    if (name && !omit && /^([*[{]|bytes$)/.test(type) && !groups.has(Number(number))) object[name] = null;
-  }
+  for (const [number, name] of nullable(message)) if (!groups.has(number)) object[name] = null;
   for (const [number, group] of groups) {
     const definition = message[number];
     const value = definition && decodeField(group, definition[1], schema, depth);
@@ -24,6 +21,19 @@ export function decodeMessage(found: Field[], message: Message, schema: Schema, 
     else if (!isOmitted(value, definition)) object[definition[0]] = value;
   }
   return object;
+}
+
+const nullables = new WeakMap<Message, [number, string][]>();
+
+/** Lists the fields that Go prints as null if nil. Any other missing field is newer than the server that wrote the object. */
+function nullable(message: Message): [number, string][] {
+  const found =
+    nullables.get(message) ??
+    Object.entries(message)
+      .filter(([, [name, type, omit]]) => name && !omit && /^([*[{]|bytes$)/.test(type))
+      .map(([number, [name]]): [number, string] => [Number(number), name]);
+  nullables.set(message, found);
+  return found;
 }
 
 /** Adds an embedded struct's fields. Its unknown fields get a path, because the parent may use the same numbers. */
