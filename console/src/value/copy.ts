@@ -1,66 +1,78 @@
 /** Generates commands and code that read or write a key. Keys and values are untrusted and always quoted. */
-import { decode, toBase64, type Bytes } from "../bytes";
+import { encode, toBase64, type Bytes } from "../bytes";
+import { printable } from "../text";
 
 export interface Snippet {
   name: string;
   text: string;
 }
 
-/** Larger values get no write snippets. */
-const VALUE_MAX = 2048;
+/** Longer keys and values get no snippets. */
+export const BYTES_MAX = 2048;
 
-/** Returns whether the bytes are printable UTF-8. */
-const isPlain = (bytes: Bytes): boolean => {
-  const text = decode(bytes);
-  return text !== undefined && !/[\p{C}\p{Zl}\p{Zp}]/u.test(text);
-};
-
-const escaped = (bytes: Bytes): string =>
-  bytes.replace(/[^ -~]|["'\\$`!]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
-
-/** Quotes one shell argument, using bash syntax for unprintable bytes. Returns `undefined` if it contains NUL. */
+/**
+ * Quotes one argument for bash, zsh and fish. Returns `undefined` if it contains NUL, which no argument can, or ends with
+ * a newline, which command substitution removes.
+ */
 export function shellWord(bytes: Bytes): string | undefined {
-  if (bytes.includes("\0")) return undefined;
-  if (!isPlain(bytes)) return `$'${escaped(bytes)}'`;
-  const text = decode(bytes) ?? "";
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+  const text = printable(bytes);
+  // The three shells have no escape sequences in common.
+  if (text === undefined) return /\0|\n$/.test(bytes) ? undefined : `"$(${printf(bytes)})"`;
+  if (/^[\w/][\w@+:,./-]*$/.test(text)) return text;
+  // Only fish reads a backslash inside single quotes as an escape, so backslashes stay outside them.
+  return text.replace(/(['\\])|[^'\\]+/g, (part, special) => (special ? `\\${part}` : `'${part}'`)) || "''";
 }
 
-/** Returns a Rust string or byte string literal. */
-export const rustLiteral = (bytes: Bytes): string =>
-  isPlain(bytes) ? `"${(decode(bytes) ?? "").replace(/["\\]/g, "\\$&")}"` : `b"${escaped(bytes)}"`;
+/** Returns a command that prints any bytes. */
+function printf(bytes: Bytes): string {
+  const escape = (byte: string) =>
+    ({ "\n": "\\n", "%": "%%" })[byte] ?? `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`;
+  // The command may be inside `"$(…)"`, where some shells see `!`, `"` and parentheses despite the single quotes.
+  return `printf '${bytes.replace(/^-|[^ -~]|[%'"\\!()]/g, escape)}'`;
+}
 
 /** Returns a Go string literal. */
 export const goLiteral = (bytes: Bytes): string =>
-  isPlain(bytes) ? `"${(decode(bytes) ?? "").replace(/["\\]/g, "\\$&")}"` : `"${escaped(bytes)}"`;
+  `"${
+    printable(bytes)?.replace(/["\\]/g, "\\$&") ??
+    bytes.replace(/[^ -~]|["\\]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)
+  }"`;
+
+/** Returns a Rust string or byte string literal. Rust has the same escapes as Go. */
+export const rustLiteral = (bytes: Bytes): string => (printable(bytes) === undefined ? "b" : "") + goLiteral(bytes);
 
 export function toRead(key: Bytes, origin: string): Snippet[] {
-  const word = shellWord(key);
-  return [
-    ...(word === undefined ? [] : [{ name: "etcdctl", text: `etcdctl get ${guarded(word)}` }]),
-    { name: "curl", text: `curl -s ${origin}/v3/kv/range -d '{"key": "${toBase64(key)}"}'` },
-    { name: "Rust", text: `let found = client.get(${rustLiteral(key)}).await?;` },
-    { name: "Go", text: `found, err := client.Get(ctx, ${goLiteral(key)})` },
-  ];
+  if (key.length > BYTES_MAX) return [];
+  return available({
+    etcdctl: command("etcdctl get", key),
+    curl: curl(`${origin}/v3/kv/range`, `{"key": "${toBase64(key)}"}`),
+    Rust: `let found = client.get(${rustLiteral(key)}).await?;`,
+    Go: `found, err := client.Get(ctx, ${goLiteral(key)})`,
+  });
 }
 
 export function toWrite(key: Bytes, value: Bytes, origin: string): Snippet[] {
-  if (value.length > VALUE_MAX) return [];
-  const words = [shellWord(key), shellWord(value)];
-  const [word, text] = words;
-  return [
-    ...(word === undefined || text === undefined
-      ? []
-      : [{ name: "etcdctl", text: `etcdctl put ${guarded(word, text)} ${text || "''"}` }]),
-    {
-      name: "curl",
-      text: `curl -s ${origin}/v3/kv/put -d '{"key": "${toBase64(key)}", "value": "${toBase64(value)}"}'`,
-    },
-    { name: "Rust", text: `client.put(${rustLiteral(key)}, ${rustLiteral(value)}).await?;` },
-    { name: "Go", text: `_, err := client.Put(ctx, ${goLiteral(key)}, ${goLiteral(value)})` },
-  ];
+  if (key.length > BYTES_MAX || value.length > BYTES_MAX) return [];
+  return available({
+    // Unlike an argument, standard input can carry any value.
+    etcdctl:
+      printable(value) === undefined
+        ? command(`${printf(value)} | etcdctl put`, key)
+        : command("etcdctl put", key, value),
+    curl: curl(`${origin}/v3/kv/put`, `{"key": "${toBase64(key)}", "value": "${toBase64(value)}"}`),
+    Rust: `client.put(${rustLiteral(key)}, ${rustLiteral(value)}).await?;`,
+    Go: `_, err := client.Put(ctx, ${goLiteral(key)}, ${goLiteral(value)})`,
+  });
 }
 
-/** Inserts `--` if an argument would otherwise be parsed as a flag. */
-const guarded = (word: string, next = ""): string =>
-  /^('|\$')?-/.test(word) || /^('|\$')?-/.test(next) ? `-- ${word}` : word;
+/** Appends quoted arguments to a command, after `--` if one of them would be parsed as a flag. */
+function command(start: string, ...args: Bytes[]): string | undefined {
+  const words = args.map(shellWord);
+  const guard = args.some((arg) => arg.startsWith("-")) ? ["--"] : [];
+  return words.includes(undefined) ? undefined : [start, ...guard, ...words].join(" ");
+}
+
+const curl = (url: string, body: string) => command(`curl -s -d '${body}'`, encode(url));
+
+const available = (texts: Record<string, string | undefined>): Snippet[] =>
+  Object.entries(texts).flatMap(([name, text]) => (text === undefined ? [] : { name, text }));

@@ -98,7 +98,7 @@ export const en = {
     newLease: "New lease",
     seconds: "TTL (seconds)",
     asHex: "Value (binary, shown as hex)",
-    asFile: (bytes: string) => `This binary value is too large to edit here (${bytes}). Upload a replacement file:`,
+    asFile: (bytes: string) => `This value is too large to edit here (${bytes}). Upload a replacement file:`,
     badHex: "Invalid hex. Enter two digits (0-9, a-f) per byte.",
     prettyPrint: "Format JSON",
     wasJson: "The original value was JSON, but the new value is not a valid JSON object or array.",
@@ -339,6 +339,7 @@ export const en = {
   copyAs: {
     read: "Read",
     write: "Write",
+    tooLong: (most: string) => `Snippets are limited to keys and values of ${most} bytes.`,
   },
 
   live: {

@@ -98,7 +98,7 @@ export const zh: Words = {
     newLease: "新建租约",
     seconds: "TTL（秒）",
     asHex: "值（二进制，以十六进制显示）",
-    asFile: (bytes) => `这个二进制值太大（${bytes}），无法直接编辑。请上传文件来替换：`,
+    asFile: (bytes) => `这个值太大（${bytes}），无法直接编辑。请上传文件来替换：`,
     badHex: "十六进制格式有误：每字节两位，只能使用 0-9 和 a-f。",
     prettyPrint: "格式化 JSON",
     wasJson: "原来的值是 JSON，现在的内容不是有效的 JSON 对象或数组。",
@@ -326,6 +326,7 @@ export const zh: Words = {
   copyAs: {
     read: "读取",
     write: "写入",
+    tooLong: (most) => `代码片段仅支持不超过 ${most} 字节的键和值。`,
   },
 
   live: {
