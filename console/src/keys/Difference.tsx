@@ -1,10 +1,12 @@
 import { useMemo } from "preact/hooks";
 import type { Bytes } from "../bytes";
+import { Code, escaped } from "../ui/Code";
 import { compare, type Line } from "../value/compare";
 import { Controls, showsManagedFields } from "../value/kubernetes/Controls";
 import { isObject, isProtobuf } from "../value/kubernetes/object";
 import { useSchema } from "../value/kubernetes/schema";
 import { kubernetesWords } from "../value/kubernetes/words";
+import { fitsWhole } from "../value/layout";
 import { words } from "../words";
 
 /** Shows a line diff of two values. JSON is pretty-printed first, and Kubernetes objects are compared as YAML. */
@@ -31,17 +33,21 @@ export function Difference({ before, after }: { before: Bytes; after: Bytes }) {
   );
 }
 
+const SIGNS = { same: "  ", added: "+ ", removed: "- ", skipped: "⋯" };
+const ELEMENTS = { same: "span", added: "ins", removed: "del", skipped: "span" } as const;
+
 function DiffLines({ lines }: { lines: Line[] }) {
+  const label = words.value.history.before;
+  const texts = useMemo(() => lines.map(({ kind, text }) => SIGNS[kind] + text), [lines]);
+  const all = useMemo(() => texts.join("\n"), [texts]);
+  if (!fitsWhole(all)) return <Code text={all} label={label} />;
   return (
-    <pre class="diff" tabIndex={0} role="region" aria-label={words.value.history.before}>
-      {lines.map(({ kind, text }, at) => {
-        const sign = { same: " ", added: "+", removed: "-", skipped: "" }[kind];
-        const element = { same: "span", added: "ins", removed: "del", skipped: "span" } as const;
-        const Element = element[kind];
+    <pre class="diff" tabIndex={0} role="region" aria-label={label}>
+      {lines.map(({ kind }, at) => {
+        const Element = ELEMENTS[kind];
         return (
           <Element key={at} class={kind}>
-            {kind === "skipped" ? "⋯" : `${sign} ${text}`}
-            {"\n"}
+            {escaped(`${texts[at] ?? ""}\n`)}
           </Element>
         );
       })}

@@ -10,6 +10,7 @@ import { isComposing } from "../ui/keyboard";
 import { KeyText } from "../ui/KeyText";
 import { reason, notify } from "../ui/notice";
 import { isStructured, prettyPrint } from "../value/json";
+import { canWrap, fitsEditor } from "../value/layout";
 import { FormError } from "../ui/FormError";
 import { words } from "../words";
 import { Difference } from "./Difference";
@@ -43,6 +44,7 @@ function Form({ draft }: { draft: Draft }) {
   const form = useMemo(() => formOf(was), [was]);
   const value = valueOf(draft);
   const lines = useMemo(() => (isStructured(text) ? prettyPrint(text) : undefined), [text]);
+  const wraps = useMemo(() => form === "hex" || canWrap(text), [form, text]);
   const wasJson = useMemo(() => isStructured(decode(was) ?? ""), [was]);
 
   const isForbidden = key !== "" && !mayEdit(key);
@@ -138,7 +140,7 @@ function Form({ draft }: { draft: Draft }) {
               <label for={`${id}-value`}>
                 <span>{form === "text" ? edit.value : edit.asHex}</span>
               </label>
-              {lines !== undefined && lines !== text && (
+              {lines !== undefined && lines !== text && fitsEditor(lines) && (
                 <button type="button" class="quiet" onClick={() => change({ text: lines })}>
                   {edit.prettyPrint}
                 </button>
@@ -148,6 +150,7 @@ function Form({ draft }: { draft: Draft }) {
               id={`${id}-value`}
               class="mono"
               rows={14}
+              wrap={wraps ? "soft" : "off"}
               autofocus={pair !== undefined}
               readOnly={isBusy}
               value={text}

@@ -3,7 +3,9 @@ import { computed, effect, signal } from "@preact/signals";
 import type { Pair } from "../api/keys";
 import { isDiscarded } from "../api/session";
 import { decode, encode, type Bytes } from "../bytes";
+import { printable } from "../text";
 import * as hex from "../value/hex";
+import { fitsEditor } from "../value/layout";
 import { endLinesAs, survivesTextArea } from "../value/lines";
 
 /** Larger binary values are replaced by upload, because browsers take seconds to lay out that much hex. */
@@ -51,7 +53,8 @@ effect(() => {
 const NEW = { pair: undefined, base: undefined, name: "", folder: "", text: "", file: undefined, seconds: 60 };
 
 export function create(folder: Bytes): void {
-  const name = decode(folder) ?? "";
+  // A text field would hide or drop the characters that other views escape.
+  const name = (folder.length <= HEX_MAX ? printable(folder) : undefined) ?? "";
   editing.value = { ...NEW, name, folder: name, lifetime: "none" };
 }
 
@@ -73,10 +76,10 @@ export function from(base: Pair): Pick<Draft, "base" | "text" | "file"> {
 /** Returns the value as text, if it can be edited as text without changing its other bytes. */
 function textOf(value: Bytes): string | undefined {
   const text = decode(value);
-  return text !== undefined && survivesTextArea(text) ? text : undefined;
+  return text !== undefined && fitsEditor(text) && survivesTextArea(text) ? text : undefined;
 }
 
-/** Chooses the editor for a value: text, hex for binary, or file upload for large binary. */
+/** Chooses the editor for a value: text, hex for binary, or file upload if it is too large for either. */
 export function formOf(value: Bytes): "text" | "hex" | "file" {
   if (textOf(value) !== undefined) return "text";
   return value.length > HEX_MAX ? "file" : "hex";

@@ -1,7 +1,7 @@
 import type { ComponentChildren, HTMLAttributes } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/** Browsers do not render taller elements reliably. */
+/** Browsers do not render taller elements reliably, so a longer list scrolls faster instead. */
 const HEIGHT_MAX = 15_000_000;
 /** The number of extra rows rendered above and below the viewport. */
 const AROUND = 12;
@@ -21,7 +21,8 @@ interface Props extends Omit<HTMLAttributes<HTMLDivElement>, "children"> {
 export function VirtualList({ rows, rowHeight, reveal, children, ...rest }: Props) {
   const list = useRef<HTMLDivElement>(null);
   const [{ top, height }, setView] = useState({ top: 0, height: 800 });
-  const shown = Math.min(rows, Math.floor(HEIGHT_MAX / rowHeight));
+  const total = Math.min(rows * rowHeight, HEIGHT_MAX);
+  const speed = total < HEIGHT_MAX ? 1 : (rows * rowHeight - height) / (total - height);
 
   useLayoutEffect(() => {
     const element = list.current;
@@ -40,14 +41,16 @@ export function VirtualList({ rows, rowHeight, reveal, children, ...rest }: Prop
     const element = list.current;
     if (!element || reveal === undefined || reveal < 0) return;
     const at = reveal * rowHeight;
-    if (at < element.scrollTop) element.scrollTop = at;
-    else if (at + rowHeight > element.scrollTop + element.clientHeight) {
-      element.scrollTop = at + rowHeight - element.clientHeight;
+    const offset = element.scrollTop * speed;
+    if (at < offset) element.scrollTop = at / speed;
+    else if (at + rowHeight > offset + element.clientHeight) {
+      element.scrollTop = (at + rowHeight - element.clientHeight) / speed;
     }
-  }, [reveal, rowHeight]);
+  }, [reveal, rowHeight, speed]);
 
-  const first = Math.max(0, Math.floor(top / rowHeight) - AROUND);
-  const last = Math.min(shown, Math.ceil((top + height) / rowHeight) + AROUND);
+  const offset = top * speed;
+  const first = Math.max(0, Math.floor(offset / rowHeight) - AROUND);
+  const last = Math.min(rows, Math.ceil((offset + height) / rowHeight) + AROUND);
   const visible = [];
   for (let row = first; row < last; row++) visible.push(children(row));
   return (
@@ -55,7 +58,7 @@ export function VirtualList({ rows, rowHeight, reveal, children, ...rest }: Prop
       <div
         role="presentation"
         class="virtual"
-        style={{ height: `${shown * rowHeight}px`, paddingTop: `${first * rowHeight}px` }}
+        style={{ height: `${total}px`, paddingTop: `${Math.max(0, first * rowHeight - offset + top)}px` }}
       >
         {visible}
       </div>
