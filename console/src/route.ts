@@ -21,6 +21,9 @@ export interface Route {
   folder?: FolderRoute;
 }
 
+/** Browsers reject URLs beyond 1 or 2 MiB, so a longer key, at three characters per byte, is left out. */
+const KEY_MAX = 300_000;
+
 /** Parses a URL fragment such as `#/keys/KEY` or `#/deleted/PREFIX`, where the key is percent-encoded. */
 export function read(hash: string): Route {
   const [, name, rest] = /^#\/(\w+)(?:\/(.*))?$/s.exec(hash) ?? [];
@@ -34,7 +37,9 @@ export function read(hash: string): Route {
 export function write({ view, key, folder }: Route): string {
   const escape = (byte: string) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0").toUpperCase()}`;
   const name = folder?.prefix ?? key;
-  return name === undefined ? `#/${view}` : `#/${folder?.tab ?? view}/${name.replace(/[^\w./:@=+-]/g, escape)}`;
+  return name === undefined || name.length > KEY_MAX
+    ? `#/${view}`
+    : `#/${folder?.tab ?? view}/${name.replace(/[^\w./:@=+-]/g, escape)}`;
 }
 
 /** The ID of the session in use; `undefined` without a session and while its token is expired. */
@@ -57,7 +62,9 @@ function claimEntry(): Route {
 export const route = signal<Route>(claimEntry());
 
 addEventListener("hashchange", () => {
-  route.value = claimEntry();
+  const claimed = claimEntry();
+  // `go` has already set the route, which may have a key that the URL lacks.
+  if (write(claimed) !== write(route.peek())) route.value = claimed;
 });
 
 // The key leaves the address when the session ends or its token expires, and returns if the same user logs in again.

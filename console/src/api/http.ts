@@ -79,7 +79,9 @@ export async function* lines<Reply>(path: string, body: object, abort: AbortSign
     for (;;) {
       const { done, value } = await reader.read();
       if (done) return;
-      const whole = (rest + value).split("\n");
+      // Splitting only the new chunk keeps a long line from being scanned once per chunk.
+      const [first = "", ...others] = value.split("\n");
+      const whole = [rest + first, ...others];
       rest = whole.pop() ?? "";
       for (const line of whole) {
         if (line === "") continue;

@@ -3,7 +3,7 @@ import type { Child, Children } from "../api/keys";
 import { level } from "../api/readable";
 import { moment } from "../api/server";
 import type { Bytes } from "../bytes";
-import { delimiter } from "../keys/tree";
+import { delimiter, LEVELS_MAX } from "../keys/tree";
 import { go } from "../route";
 import { plain, size } from "../text";
 import { KeyText } from "../ui/KeyText";
@@ -13,6 +13,9 @@ import { layOut, type Box } from "./treemap";
 
 /** The maximum number of boxes. The remaining entries share one more. */
 const BOXES = 40;
+/** Only this many children are compared. Long names can spread them over several pages. */
+const CHILDREN_MAX = 1000;
+const PAGES_MAX = 8;
 /** A folder that holds more than this fraction of the bytes is opened automatically. */
 const MOST = 0.9;
 /** Smaller boxes have no label. */
@@ -33,11 +36,11 @@ export function Space() {
 
   useEffect(() => {
     const abort = new AbortController();
-    level({ prefix, delimiter: delimiter.value, limit: 1000 }, abort.signal).then(
+    list(prefix, abort.signal).then(
       (reply) => {
         const most = reply.children.find((child) => child.isPrefix && child.bytes > MOST * reply.bytes);
         // Skip levels that one folder dominates.
-        if (isFirst && most) {
+        if (isFirst && most && way.length <= LEVELS_MAX) {
           setWay([...way, most.name]);
           return;
         }
@@ -122,6 +125,16 @@ export function Space() {
       </div>
     </section>
   );
+}
+
+async function list(prefix: Bytes, abort: AbortSignal): Promise<Children> {
+  const children: Child[] = [];
+  for (let pages = 1; ; pages++) {
+    const [after, limit] = [children.at(-1)?.name ?? "", CHILDREN_MAX - children.length];
+    const page = await level({ prefix, delimiter: delimiter.value, after, limit }, abort);
+    children.push(...page.children);
+    if (!page.more || children.length >= CHILDREN_MAX || pages === PAGES_MAX) return { ...page, children };
+  }
 }
 
 const isNamed = (box: Box): boolean => box.width > NAMED_WIDTH && box.height > NAMED_HEIGHT;

@@ -24,6 +24,8 @@ export type Row = { depth: number } & (
 const PAGE = 500;
 /** Folders with more loaded children than this are not refreshed automatically. */
 const RENEWED_MAX = 2000;
+/** Each level costs a request, and a key can have a million of them, so deeper folders open only by hand. */
+export const LEVELS_MAX = 16;
 const DELIMITER = "cetera.delimiter";
 
 export const delimiter = signal(localStorage.getItem(DELIMITER) ?? "/");
@@ -101,8 +103,9 @@ export function toggle(prefix: Bytes, to = !open.value.has(prefix)): void {
 /** Expands a key's ancestors so that its row is visible. */
 export async function reveal(key: Bytes): Promise<void> {
   let prefix: Bytes | undefined = "";
-  while (prefix !== undefined) {
+  for (let level = 0; prefix !== undefined; level++) {
     if (!folders.value.has(prefix)) await load(prefix, false).catch(failed);
+    if (level === LEVELS_MAX) return;
     const inside: Child | undefined = folders.value
       .get(prefix)
       ?.children.find((child) => child.isPrefix && key.startsWith(child.name));
