@@ -31,8 +31,13 @@ export class Server {
   }
 
   /** Starts a cluster and returns its members. */
-  static async group(count: number, ...args: string[]): Promise<Server[]> {
+  static group(count: number, ...args: string[]): Promise<Server[]> {
     const names = Array.from({ length: count }, (_, member) => `m${member + 1}`);
+    return Server.named(names, ...args);
+  }
+
+  /** Starts a cluster whose members have these names. */
+  static async named(names: string[], ...args: string[]): Promise<Server[]> {
     const members: { name: string; client: string; peer: string }[] = [];
     for (const name of names) {
       const url = async () => `http://127.0.0.1:${await freePort()}`;
