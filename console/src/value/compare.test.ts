@@ -19,6 +19,7 @@ test("unchanged lines are collapsed, and binary or large values are reported", (
   expect(lines.map(({ kind }) => kind)).toEqual([
     ...["skipped", "same", "same", "same", "removed", "added", "same", "same", "same", "skipped"],
   ]);
+  expect(compare("", "a\n".repeat(3000))).toHaveLength(3000);
   expect(compare("\xff", "a")).toBe("binary");
   expect(compare("a".repeat(300_000), "")).toBe("long");
 });

@@ -35,6 +35,7 @@ export function compare(
     { value: now, removed: false, added: true },
   ];
   return changes.flatMap((change, at): Line[] => {
+    if (change.value === "") return [];
     const lines = change.value.replace(/\n$/, "").split("\n");
     if (change.added || change.removed)
       return lines.map((text) => ({ kind: change.added ? "added" : "removed", text }));
