@@ -7,7 +7,7 @@
 //! called [`write_in_background`].
 //!
 //! Invariant: no stored value or password appears in a log. Callers must not pass them; [`write()`] redacts only
-//! private keys.
+//! private keys and the passwords that [`redact`] recognizes.
 
 #![forbid(unsafe_code)]
 
@@ -22,8 +22,7 @@ use std::path::Path;
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cetera_formats::redact_keys;
-use cetera_formats::{JsonStyle, format_duration, write_json_string};
+use cetera_formats::{JsonStyle, escape_json, format_duration, redact, write_json_string};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 
@@ -209,7 +208,7 @@ pub fn dropped_lines() -> u64 {
     QUEUE.dropped()
 }
 
-/// Writes one line, with private keys redacted. Most callers use a macro such as [`info!`].
+/// Writes one line, with private keys and passwords redacted. Most callers use a macro such as [`info!`].
 pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str, &dyn Field)]) {
     let mut logger = logger();
     if level < logger.level && !logger.exempt.iter().any(|prefix| message.starts_with(prefix)) {
@@ -217,7 +216,7 @@ pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str
     }
     let now = Timestamp::now().to_zoned_datetime(logger.zone.clone());
     let text = render(logger.format, level, &now, file, line, message, fields);
-    let text = redact_keys(&text);
+    let text = redact(&text);
     if logger.is_queued {
         QUEUE.push(&text, level);
     } else {
@@ -267,6 +266,7 @@ fn render(
         }
         Format::Console => {
             timestamp(now, &mut out);
+            let message = cetera_formats::message(message);
             let _ = write!(out, "\t{}\t{}:{line}\t{message}", level.name(), short(file));
             for (at, (name, value)) in fields.iter().enumerate() {
                 out.push_str(if at == 0 { "\t{" } else { ", " });
@@ -280,6 +280,7 @@ fn render(
             out.push('\n');
         }
         Format::Terminal => {
+            let message = cetera_formats::message(message);
             let _ = write!(out, "{} {}: {message}", now.strftime("%H:%M:%S"), level.name());
             for (at, (name, value)) in fields.iter().enumerate() {
                 let _ = write!(out, "{}{name} ", if at == 0 { " (" } else { ", " });
@@ -313,9 +314,9 @@ pub trait Field {
     fn render(&self, out: &mut String);
 }
 
-/// Appends a JSON string.
+/// Appends a JSON string in which every control character is escaped.
 pub fn quote(text: &str, out: &mut String) {
-    write_json_string(text, JsonStyle::Zap, |piece| out.push_str(piece));
+    write_json_string(text, JsonStyle::Zap, |piece| out.push_str(&escape_json(piece)));
 }
 
 impl Field for str {
@@ -444,6 +445,15 @@ mod tests {
         let offset = TimeZone::fixed(Offset::from_seconds(5 * 3_600 + 1_800).expect("an offset"));
         assert_eq!(text(&at(1_795_410_361_000_000, offset)), "2026-11-23T10:36:01.000000+0530");
         assert_eq!(rfc3339(Duration::from_millis(1_795_410_361_500)), "2026-11-23T05:06:01.5Z");
+    }
+
+    #[test]
+    fn users_text_stays_text_in_every_format() {
+        let text = "\x1b[2J\u{9b}\n\u{202e}";
+        for format in [Format::Json, Format::Console, Format::Terminal] {
+            let line = render(format, Level::Warn, &at(0, TimeZone::UTC), "a.rs", 1, text, &[("k", &text)]);
+            assert!(!line.trim_end().contains(|c| text.contains(c) && cetera_formats::is_control(c)), "{line:?}");
+        }
     }
 
     #[test]
