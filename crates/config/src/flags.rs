@@ -15,7 +15,7 @@ mod yaml;
 
 use std::fmt::Write as _;
 
-use cetera_formats::redact_keys;
+use cetera_formats::{MASK as REDACTED, check_url_passwords, escape, message, redact_value};
 pub use cetera_formats::{format_duration as go_duration, parse_unsigned_duration as parse_duration};
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -67,16 +67,14 @@ pub struct Flag {
     pub help: &'static str,
 }
 
-const REDACTED: &str = "********";
-
-/// Returns the value of the flag `name` for display, with credentials and private keys redacted.
+/// Returns the value of the flag `name` for display, with secrets redacted and control characters escaped.
 pub fn shown(name: &str, text: &str) -> String {
-    match (name, text.split_once(':')) {
+    escape(&match (name, text.split_once(':')) {
         ("discovery-password", _) if !text.is_empty() => REDACTED.to_owned(),
         ("discovery-user", Some((user, _))) => format!("{user}:{REDACTED}"),
-        _ if name == "backup-url" || text.starts_with("s3://") => redact_keys(&backup_url::shown(text)).into_owned(),
-        _ => redact_keys(text).into_owned(),
-    }
+        _ if name == "backup-url" || text.starts_with("s3://") => redact_value(&backup_url::shown(text)),
+        _ => redact_value(text),
+    })
 }
 
 /// Returns the command line with every flag value passed through [`shown`].
@@ -132,12 +130,23 @@ pub enum Stop {
     Failure(String),
 }
 
+impl Stop {
+    /// Redacts and escapes the error, which may repeat a value.
+    pub(crate) fn printable(self) -> Stop {
+        match self {
+            Stop::Usage(error) => Stop::Usage(message(&error)),
+            Stop::Failure(error) => Stop::Failure(message(&error)),
+            other => other,
+        }
+    }
+}
+
 /// A message to log once the logger is configured.
 #[derive(Debug, Eq, PartialEq)]
 pub enum Note {
     /// An environment variable and the value that was read from it.
     Used(String, String),
-    /// An environment variable that was not applied, as `NAME=value`.
+    /// An environment variable that was not applied, as `NAME=` followed by a mask unless it is empty.
     Unrecognized(String),
     /// An environment variable that its flag overrides.
     Shadowed(String),
@@ -190,6 +199,11 @@ impl Values {
 
     /// Parses `text` and stores it in `target`.
     fn apply(&mut self, target: Target, text: &str, origin: Origin, notes: &mut Vec<Note>) -> Result<(), String> {
+        if let Target::Flag(flag) = target
+            && (flag.kind == Kind::Urls || matches!(flag.name, "initial-cluster" | "discovery-endpoints"))
+        {
+            check_url_passwords(text)?;
+        }
         match target {
             Target::Flag(flag) if flag.effect == Effect::Ignored => notes.push(Note::Ignored(flag.name)),
             // As in etcd, an empty URL list keeps the previous value, and feature gates accumulate.
@@ -398,7 +412,8 @@ mod tests {
             )
             .expect("valid");
         assert_eq!(values.text("data-dir"), "/d");
-        assert_eq!(notes, [Note::Used("ETCD_DATA_DIR".into(), "/d".into()), Note::Unrecognized("ETCD_ODD=1".into())]);
+        let unrecognized = Note::Unrecognized("ETCD_ODD=********".into());
+        assert_eq!(notes, [Note::Used("ETCD_DATA_DIR".into(), "/d".into()), unrecognized]);
         notes.clear();
         values.parse_environment([pair("ETCD_NAME", "b")].into_iter(), &mut notes).expect("the flag counts");
         assert_eq!((values.text("name"), &notes[..]), ("a", &[Note::Shadowed("ETCD_NAME".into())][..]));

@@ -171,7 +171,14 @@ impl Config {
         environment: impl Iterator<Item = (String, String)>,
         notes: &mut Vec<Note>,
     ) -> Result<Config, Stop> {
-        let environment: Vec<_> = environment.collect();
+        Config::parse(arguments, environment.collect(), notes).map_err(Stop::printable)
+    }
+
+    fn parse(
+        arguments: &[OsString],
+        environment: Vec<(String, String)>,
+        notes: &mut Vec<Note>,
+    ) -> Result<Config, Stop> {
         let mut values = Values::defaults();
         values.parse(&container::arguments(arguments, &environment), notes)?;
         if values.bool("version") {

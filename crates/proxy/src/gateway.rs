@@ -45,6 +45,7 @@ pub(crate) const COMMAND: Command = Command {
 
 fn start(invocation: &Invocation) -> Result<(), Exit> {
     let flags = &invocation.flags;
+    cetera_formats::check_url_passwords(flags.text("endpoints")).map_err(Exit::error)?;
     let discovery = Discovery::of(flags);
     let listen = flags.text("listen-addr").to_string();
     let retry_delay = flags.duration("retry-delay");

@@ -22,6 +22,7 @@ use std::ffi::OsString;
 
 use cetera_args::Command;
 use cetera_args::exit::Exit;
+use cetera_formats::redact_value;
 
 static ROOT: Command = Command {
     usage: "etcd",
@@ -43,7 +44,7 @@ pub fn main(args: Vec<OsString>) -> i32 {
 
 /// Runs a proxy until it fails or a signal terminates it.
 fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
-    let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let args: Vec<String> = std::env::args_os().map(|arg| redact_value(&arg.to_string_lossy())).collect();
     say!(Info, "Running: ", "args" = args);
     cetera_net::open_files::raise().map_err(Exit::error)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

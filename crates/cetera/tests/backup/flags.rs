@@ -72,7 +72,7 @@ fn secrets_in_the_url_are_never_printed() {
     }
     let url = format!("s3://id:{SECRET}@bucket");
     assert!(rejection(dir.path(), &["--backup-url=", &url], &[]).contains("is not a valid flag"));
-    assert!(rejection(dir.path(), &[], &[("ETCD_BACKUP_URI", &url)]).contains("ETCD_BACKUP_URI=s3://********"));
+    assert!(rejection(dir.path(), &[], &[("ETCD_BACKUP_URI", &url)]).contains("ETCD_BACKUP_URI=********"));
 }
 
 #[test]

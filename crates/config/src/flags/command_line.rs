@@ -2,15 +2,19 @@
 
 use std::ffi::OsString;
 
-use super::{Kind, Note, Origin, Stop, Values, shown};
+use cetera_formats::{redact_flag, redact_value};
+
+use super::{Kind, Note, Origin, REDACTED, Stop, Values, shown};
 
 impl Values {
     /// Parses the arguments that follow the program name.
     pub fn parse(&mut self, arguments: &[OsString], notes: &mut Vec<Note>) -> Result<(), Stop> {
         let mut rest = arguments.iter().map(|argument| argument.to_string_lossy().into_owned());
+        let mut follows_login = false;
         while let Some(argument) = rest.next() {
             let Some(named) = argument.strip_prefix('-').filter(|named| !named.is_empty()) else {
-                return Err(not_a_flag(&argument));
+                // It may be the rest of a password, as in `--discovery-user name password`.
+                return Err(not_a_flag(if follows_login { REDACTED } else { &argument }));
             };
             let named = named.strip_prefix('-').unwrap_or(named);
             if named.is_empty() {
@@ -21,7 +25,7 @@ impl Values {
                 };
             }
             if named.starts_with('-') || named.starts_with('=') {
-                return Err(Stop::Usage(format!("bad flag syntax: {argument}")));
+                return Err(Stop::Usage(format!("bad flag syntax: {}", redact_flag(&argument))));
             }
             let (name, inline) = match named.split_once('=') {
                 Some((name, value)) => (name, Some(value.to_string())),
@@ -31,9 +35,10 @@ impl Values {
                 return Err(match name {
                     "h" | "help" => Stop::Help,
                     "help-all" => Stop::HelpAll,
-                    _ => Stop::Usage(format!("flag provided but not defined: -{name}")),
+                    _ => Stop::Usage(format!("flag provided but not defined: -{}", redact_flag(name))),
                 });
             };
+            follows_login = matches!(name, "discovery-user" | "discovery-password");
             let is_ignored = target.is_ignored();
             let text = match inline {
                 Some(text) => text,
@@ -42,6 +47,7 @@ impl Values {
                 None => rest.next().ok_or_else(|| Stop::Usage(format!("flag needs an argument: -{name}")))?,
             };
             self.apply(target, &text, Origin::CommandLine, notes).map_err(|reason| {
+                let text = redact_value(&text);
                 Stop::Usage(match target.kind() {
                     Kind::Bool => format!("invalid boolean value {text:?} for -{name}: {reason}"),
                     _ => format!("invalid value {text:?} for flag -{name}: {reason}"),

@@ -1,5 +1,7 @@
 //! Reads flag values from `ETCD_*` environment variables (F-2).
 
+use cetera_formats::redact_value;
+
 use super::{Note, Origin, REDACTED, Stop, Target, Values, shown};
 
 impl Values {
@@ -25,10 +27,7 @@ impl Values {
             }
             let name = name_of(&variable);
             let Some(target) = self.target(&name).filter(|_| variable_of(&name) == variable) else {
-                // Container images keep passwords in variables such as `ETCD_ROOT_PASSWORD`.
-                let is_secret = name.contains("password") || name.contains("secret");
-                let text = if is_secret { REDACTED.to_owned() } else { shown(&name, &text) };
-                notes.push(Note::Unrecognized(format!("{variable}={text}")));
+                notes.push(unrecognized(&variable, &text));
                 continue;
             };
             if overridden.contains(&variable) {
@@ -36,7 +35,7 @@ impl Values {
                 continue;
             }
             if text.is_empty() {
-                notes.push(Note::Unrecognized(format!("{variable}=")));
+                notes.push(unrecognized(&variable, &text));
                 continue;
             }
             match self.apply(target, &text, Origin::Environment, notes) {
@@ -46,11 +45,10 @@ impl Values {
                     notes.push(Note::Used(variable, text));
                 }
                 // etcd 3.7 ignores this variable, so it must not prevent startup.
-                Err(_) if matches!(target, Target::Removed(_)) => {
-                    notes.push(Note::Unrecognized(format!("{variable}={text}")));
-                }
+                Err(_) if matches!(target, Target::Removed(_)) => notes.push(unrecognized(&variable, &text)),
                 Err(reason) => {
-                    failure = Some(Stop::Failure(format!("invalid value {text:?} for {variable}: {reason}")))
+                    let text = redact_value(&text);
+                    failure = Some(Stop::Failure(format!("invalid value {text:?} for {variable}: {reason}")));
                 }
             }
         }
@@ -61,6 +59,11 @@ impl Values {
     pub(super) fn set_flags(&self) -> impl Iterator<Item = &'static str> {
         self.values.iter().filter(|value| value.origin != Origin::Default).map(|value| value.flag.name)
     }
+}
+
+/// Masks the value, because any unknown or misspelled variable may hold a password.
+fn unrecognized(variable: &str, text: &str) -> Note {
+    Note::Unrecognized(format!("{variable}={}", if text.is_empty() { "" } else { REDACTED }))
 }
 
 fn variable_of(name: &str) -> String {

@@ -6,6 +6,8 @@
 use std::fs::File;
 use std::io::Read as _;
 
+use cetera_formats::redact_value;
+
 use super::yaml::{self, Node};
 use super::{Kind, Note, Origin, Stop, Target, Values, shown};
 
@@ -151,7 +153,7 @@ impl Values {
             text => text,
         };
         self.apply(target, &text, Origin::File, notes)
-            .map_err(|reason| format!("{key}: invalid value {text:?}: {reason}"))?;
+            .map_err(|reason| format!("{key}: invalid value {:?}: {reason}", redact_value(&text)))?;
         let Target::Flag(flag) = target else { return Ok(()) };
         let scalars = if let Node::Sequence(items) = value { items.as_slice() } else { std::slice::from_ref(value) };
         if matches!(flag.kind, Kind::Text | Kind::List) && key != "auto-compaction-retention" {

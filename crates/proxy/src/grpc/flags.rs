@@ -97,6 +97,7 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
     let options = options(&flags).map_err(Exit::error)?;
     let to_clients = tls_to_clients(&flags).map_err(Exit::error)?;
     let to_members = tls_to_members(&flags).map_err(Exit::error)?;
+    cetera_formats::check_url_passwords(flags.text("endpoints")).map_err(Exit::error)?;
     crate::run(async move {
         let discovery = Discovery::of(&flags);
         let found = discovery.run().await?;
