@@ -31,9 +31,7 @@ the cluster is running. They exit with 0 on success, and with 1 on a problem or 
 
 /// Runs the command in `args`, which start with `backup`, and returns the process's exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
-    // Further lines are indented, so that text from the archive cannot pose as another message.
-    let printable = |text: &str| text.split("\n  ").map(output::printable).collect::<Vec<_>>().join("\n  ");
-    cetera_args::report::main(&ROOT, args, printable)
+    cetera_args::report::main(&ROOT, args, cetera_formats::message)
 }
 
 fn no_command(invocation: &Invocation) -> Result<(), Exit> {

@@ -26,7 +26,8 @@ pub(crate) fn main(args: Vec<OsString>) -> i32 {
             return 0;
         }
         Err(error) => {
-            complain(&format!("{error}\nRun `cetera dev --help` for usage."));
+            complain(&error);
+            cetera_args::report::note("Run `cetera dev --help` for usage.");
             return 2;
         }
     };
@@ -47,5 +48,5 @@ fn say(text: &str) {
 
 /// Writes an error line to standard error.
 fn complain(text: &str) {
-    let _ = writeln!(std::io::stderr(), "cetera dev: {}", cetera_args::redact_keys(text));
+    cetera_args::report::note(format_args!("cetera dev: {text}"));
 }

@@ -37,7 +37,7 @@ and with 1 on a blocker, a refusal or an error.",
 
 /// Runs the command in `args`, which start with `migrate`, and returns the process's exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
-    cetera_args::report::main(&ROOT, args, output::printable)
+    cetera_args::report::main(&ROOT, args, cetera_formats::message)
 }
 
 fn no_command(invocation: &Invocation) -> Result<(), Exit> {

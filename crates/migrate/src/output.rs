@@ -1,18 +1,20 @@
 //! Prints reports as text or JSON.
 //!
 //! Names, versions and error messages come from servers and files. Everything that is printed therefore passes through
-//! [`printable`], or through [`json`], which escapes the same characters.
+//! [`report_line`], or through [`json`], which escapes the same characters.
 
 use std::fmt::Write as _;
 
 use cetera_args::exit::Exit;
-use cetera_args::redact_keys;
 pub(crate) use cetera_args::report::bytes;
-use cetera_args::report::{escape, json_line};
+use cetera_args::report::json_line;
+use cetera_formats::{redact, report_line};
 use serde_json::Value;
 
 /// The column at which paragraphs wrap.
 const WIDTH: usize = 100;
+/// A wider cell overflows its column. Otherwise, one long name would pad every row.
+const CELL_WIDTH_MAX: usize = 120;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Format {
@@ -56,7 +58,7 @@ impl Text {
     /// Adds wrapped text after `label`, with a hanging indent. A command in backticks is never split.
     pub(crate) fn paragraph(&mut self, label: &str, text: &str) {
         let mut is_quoted = false;
-        let text = printable(text);
+        let text = report_line(text);
         let words = text.split(|c| {
             is_quoted ^= c == '`';
             c == ' ' && !is_quoted
@@ -83,10 +85,12 @@ impl Text {
     }
 
     pub(crate) fn table<const N: usize>(&mut self, titles: [&str; N], rows: impl Iterator<Item = [String; N]>) {
-        let rows = rows.map(|row| row.map(|cell| printable(&cell)));
+        let rows = rows.map(|row| row.map(|cell| report_line(&cell)));
         let rows: Vec<_> = std::iter::once(titles.map(str::to_owned)).chain(rows).collect();
-        let widths: [usize; N] =
-            std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+        let widths: [usize; N] = std::array::from_fn(|column| {
+            let widths = rows.iter().map(|row| row[column].chars().count());
+            widths.filter(|width| *width <= CELL_WIDTH_MAX).max().unwrap_or(0)
+        });
         for row in rows {
             let line: String = row.iter().zip(widths).map(|(cell, width)| format!("  {cell:<width$}")).collect();
             let _ = writeln!(self.0, "{}", line.trim_end());
@@ -94,27 +98,8 @@ impl Text {
     }
 }
 
-/// Removes private keys and the credentials in URLs, and escapes characters that a terminal would interpret.
-pub(crate) fn printable(text: &str) -> String {
-    escape(&redact(text))
-}
-
 fn json(value: &Value) -> String {
     json_line(&redact(&value.to_string()))
-}
-
-fn redact(text: &str) -> String {
-    let text = redact_keys(text);
-    let mut parts = text.split("://");
-    let mut out = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let authority = part.split(['/', '"', ' ']).next().unwrap_or_default();
-        let _ = match authority.rfind('@') {
-            Some(at) => write!(out, "://********{}", &part[at..]),
-            None => write!(out, "://{part}"),
-        };
-    }
-    out
 }
 
 /// Formats a count with its noun, such as `1 blocker` or `2 blockers`.
@@ -140,8 +125,10 @@ mod tests {
     }
 
     #[test]
-    fn credentials_in_urls_are_removed() {
-        assert_eq!(printable("see https://u:p@ss@h/a@b, http://h"), "see https://********@h/a@b, http://h");
+    fn a_long_cell_overflows_its_column() {
+        let (mut text, long) = (Text::default(), "x".repeat(70_000));
+        text.table(["A", "B"], [[long.clone(), "b".to_owned()]].into_iter());
+        assert_eq!(text.0, format!("  A  B\n  {long}  b\n"));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::check::procedure::Procedure;
 use crate::cluster::{Cluster, Implementation, Member, Phase, Role};
 use crate::finalize::split_reason;
 use crate::findings::{Findings, Severity};
-use crate::output::{Format, Text, printable};
+use crate::output::{Format, Text};
 use crate::quota;
 use crate::session::{Session, read_flags};
 
@@ -20,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The blockers that waiting does not resolve.
 const PERMANENT: [&str; 7] =
     ["hash-differs", "fenced", "permission", "other-cluster", "split-cluster", "etcd-refused", "proxy"];
-/// Waiting ends once such a blocker has been seen this often in a row. A member that has just started can reject a token.
+/// Waiting ends once such a blocker has been seen this often in a row. A member that has just started can reject a
+/// token.
 const PERMANENT_ROUNDS: usize = 3;
 
 pub(crate) const COMMAND: Command = Command {
@@ -90,7 +91,7 @@ async fn wait(session: &Session, timeout: Duration) -> (Cluster, Findings) {
             let Some(first) = blockers().next().filter(|_| rounds < PERMANENT_ROUNDS) else { break };
             if shown != first.summary() {
                 shown = first.summary();
-                eprintln!("Waiting: {}", printable(&shown));
+                cetera_args::report::note(format_args!("Waiting: {shown}"));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

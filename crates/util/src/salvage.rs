@@ -44,8 +44,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     save(&salvaged, file).map_err(Exit::error)?;
     let caveat = if salvaged.problems.is_empty() { "" } else { "; it may be incomplete, see the warnings" };
-    writeln!(io::stdout(), "Snapshot of revision {} saved at {}{caveat}", salvaged.revision, file.display())
-        .map_err(Exit::error)
+    let name = cetera_formats::printable(file.as_os_str().as_bytes());
+    writeln!(io::stdout(), "Snapshot of revision {} saved at {name}{caveat}", salvaged.revision).map_err(Exit::error)
 }
 
 /// Writes the snapshot under a temporary name, and renames it once it is durable.

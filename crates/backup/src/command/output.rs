@@ -1,6 +1,6 @@
 //! Prints reports as text or JSON.
 //!
-//! Paths and error messages come from the archive and its store. They pass through [`printable`], or through the JSON
+//! Paths and error messages come from the archive and its store. They pass through [`report_line`], or through the JSON
 //! output, which escapes the same characters.
 
 use std::time::Duration;
@@ -8,8 +8,9 @@ use std::time::Duration;
 use cetera_archive::records::{Cause, Mark};
 use cetera_archive::restore::{Counts, time_text};
 use cetera_args::exit::Exit;
-pub(super) use cetera_args::report::{bytes, is_control};
-use cetera_args::report::{escape, json_line};
+pub(super) use cetera_args::report::bytes;
+use cetera_args::report::json_line;
+use cetera_formats::report_line;
 use serde_json::{Value, json};
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -29,16 +30,11 @@ impl Format {
 
     pub(super) fn print(self, lines: &[String], value: &Value) -> Result<(), Exit> {
         let text = match self {
-            Self::Text => lines.iter().map(|line| printable(line) + "\n").collect(),
+            Self::Text => lines.iter().map(|line| report_line(line) + "\n").collect(),
             Self::Json => json_line(&value.to_string()),
         };
         cetera_args::print(text.as_bytes())
     }
-}
-
-/// Removes private keys, and escapes the characters that a terminal would interpret.
-pub(super) fn printable(text: &str) -> String {
-    escape(&cetera_args::redact_keys(text))
 }
 
 pub(super) fn field(name: &str, value: impl std::fmt::Display) -> String {
@@ -82,18 +78,4 @@ pub(super) fn with_counts(mut value: Value, counts: Counts, replay_time: Duratio
 
 fn rate(counts: Counts, time: Duration) -> u64 {
     (counts.entries as f64 / time.as_secs_f64().max(1e-6)) as u64
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn foreign_text_stays_text_in_both_formats() {
-        let name = "a\x1b[2J\u{9b}\n\u{202e}é";
-        assert_eq!(printable(name), r"a\u{1b}[2J\u{9b}\n\u{202e}é");
-        let printed = json_line(&Value::from(name).to_string());
-        assert!(!printed.trim_end().contains(is_control), "{printed:?}");
-        assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), name);
-    }
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::{Duration, Instant};
 
-use super::output::printable;
+use cetera_formats::report_line;
 
 const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -41,7 +41,7 @@ impl Progress {
     /// Prints a line that stays.
     pub(super) fn line(&self, text: &str) {
         self.clear();
-        let _ = writeln!(stderr(), "{}", printable(text));
+        let _ = writeln!(stderr(), "{}", report_line(text));
     }
 
     pub(super) fn clear(&self) {

@@ -8,9 +8,10 @@ use cetera_archive::restore::{self, Restored, Target, time_text};
 use cetera_archive::snapshot;
 use cetera_args::exit::Exit;
 use cetera_args::{Command, Flag, Invocation, Values};
+use cetera_formats::shell_word;
 use serde_json::json;
 
-use super::output::{bytes, counts_text, field, is_control, mark_json, with_counts};
+use super::output::{bytes, counts_text, field, mark_json, with_counts};
 use super::progress::Progress;
 use super::scratch::Scratch;
 use super::session::{self, Session};
@@ -46,7 +47,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     session.progress.clear();
 
     let Restored { state, timeline, cluster_id, time_ms, base, bump, counts } = restored;
-    let (revision, file) = (state.view.revision(), shell_word(&output));
+    let (revision, file) = (state.view.revision(), argument(&output));
     let command = format!("cetera util snapshot restore {file} --bump-revision {bump} --mark-compacted");
     let lines = [
         format!("Wrote {} ({})", output.display(), bytes(size)),
@@ -135,17 +136,11 @@ fn write(restored: &Restored, staging: &Scratch, output: &Path, progress: &Progr
     Ok(size)
 }
 
-/// Quotes a path as one argument of a shell command.
-fn shell_word(path: &Path) -> String {
+/// Formats a path as one argument of a shell command, which must not look like a flag.
+fn argument(path: &Path) -> String {
     let raw = path.as_os_str().as_encoded_bytes();
     let prefix = if raw.starts_with(b"-") { "./" } else { "" };
-    match path.to_str().filter(|text| !text.contains(is_control)) {
-        Some(text) if text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+:@,".contains(c)) => {
-            format!("{prefix}{text}")
-        }
-        Some(text) => format!("'{prefix}{}'", text.replace('\'', r"'\''")),
-        None => format!("$'{prefix}{}'", raw.escape_ascii()),
-    }
+    format!("{prefix}{}", shell_word(raw))
 }
 
 #[cfg(test)]
@@ -166,9 +161,9 @@ mod tests {
 
     #[test]
     fn paths_are_quoted_for_the_shell() {
-        let cases = [("/a/b.db", "/a/b.db"), ("-x", "./-x"), ("it's $a", r"'it'\''s $a'"), ("a\n'", r"$'a\n\''")];
+        let cases = [("/a/b.db", "/a/b.db"), ("-x", "./-x"), ("it's $a", r"'it'\''s $a'")];
         for (path, word) in cases {
-            assert_eq!(shell_word(Path::new(path)), word);
+            assert_eq!(argument(Path::new(path)), word);
         }
     }
 

@@ -69,10 +69,7 @@ impl Failure {
             (NotFound, "read") | (Exists, "create" | "write") | (Denied, _) => self.kind,
             _ => Unavailable,
         };
-        let mut message = String::new();
-        for it in format!("cannot {operation} {path}: {}", self.cause).chars() {
-            if it.is_control() { message.extend(it.escape_default()) } else { message.push(it) }
-        }
+        let message = cetera_formats::report_line(&format!("cannot {operation} {path}: {}", self.cause));
         StoreError { kind, message }
     }
 }

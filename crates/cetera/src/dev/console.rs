@@ -250,6 +250,6 @@ impl Console {
 }
 
 fn exit_message(member: &Member) -> String {
-    let lines = member.last_lines(LAST_LINES);
-    format!("{} unexpectedly {}; last lines of {}:\n{lines}", member.name(), member.state(), member.log.display())
+    let lines: String = member.last_lines(LAST_LINES).lines().map(|line| format!("\n  {line}")).collect();
+    format!("{} unexpectedly {}; last lines of {}:{lines}", member.name(), member.state(), member.log.display())
 }

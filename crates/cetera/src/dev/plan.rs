@@ -4,6 +4,7 @@
 //! chosen below the ephemeral range, so that an outgoing connection cannot take the port of a stopped member.
 
 use std::net::TcpListener;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
 use super::options::Options;
@@ -57,7 +58,7 @@ impl Plan {
         let dir_error = |error: std::io::Error| format!("{}: {error}", dir.display());
         match temporary {
             // Fail if it exists: it may belong to another process.
-            true => std::fs::create_dir(&dir).map_err(dir_error)?,
+            true => std::fs::DirBuilder::new().mode(0o700).create(&dir).map_err(dir_error)?,
             false => std::fs::create_dir_all(&dir).map_err(dir_error)?,
         }
         let dir = dir.canonicalize().map_err(dir_error)?;

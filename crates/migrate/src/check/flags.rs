@@ -136,6 +136,7 @@ fn reject(subject: &str, name: &str, stop: &Stop, findings: &mut Findings) {
         }
         _ => ("is not a server flag", "Remove the flag, or correct its name; `cetera --help-all` lists the flags."),
     };
+    let name = cetera_formats::redact_flag(name);
     findings.add(Blocker, "flag-rejected", subject, &format!("--{name} {problem}, so Cetera would not start."), remedy);
 }
 
