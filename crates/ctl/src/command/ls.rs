@@ -34,6 +34,10 @@ delimiter. \"ls /app\" lists the key /app, if it exists, and the contents of /ap
     ..Command::EMPTY
 };
 
+/// The most levels of a tree. Each level is indented further, so without a limit the output for a deep key would be
+/// quadratic in its length.
+const LEVELS_MAX: usize = 64;
+
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let flags = &invocation.flags;
     if invocation.args.len() > 1 {
@@ -104,11 +108,12 @@ fn is_denied(error: &rpc::Error) -> bool {
     error.0.message.contains("etcdserver: permission denied")
 }
 
-/// Adds an entry to a tree, after those of its folders that the `previous` key has not opened.
+/// Adds an entry to a tree, after those of its folders that the `previous` key has not opened. Below
+/// [`LEVELS_MAX`] folders, the rest of the key is one name.
 fn push_branch(listing: &mut Listing<Entry>, folders: &Folders<'_>, previous: &[u8], leaf: Entry) -> Result<(), Exit> {
     let (mut level, mut name_start) = (0, 0);
     let root = Some(folders.prefix_len).filter(|len| *len > 0);
-    for end in root.into_iter().chain(folders.ends(&leaf.key)).filter(|end| *end < leaf.key.len()) {
+    for end in root.into_iter().chain(folders.ends(&leaf.key)).take(LEVELS_MAX).filter(|end| *end < leaf.key.len()) {
         if !previous.starts_with(&leaf.key[..end]) {
             listing.push(Entry { key: leaf.key.slice(..end), is_folder: true, level, name_start })?;
         }
