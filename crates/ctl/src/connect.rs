@@ -6,7 +6,7 @@ pub(crate) mod rpc;
 mod tls;
 pub(crate) mod unreachable;
 
-use crate::cli::{Flag, Invocation, Values, print, warn};
+use crate::cli::{Flag, Invocation, Values, is_silent, print, warn};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::log;
 use crate::printer::{Format, Output, Text};
@@ -100,6 +100,7 @@ pub struct Config {
 impl Config {
     /// Reads the connection flags. Also returns the endpoints from `--endpoints` or DNS discovery.
     pub fn read(flags: &Values, runtime: &Runtime) -> Result<(Config, Vec<String>), Exit> {
+        go::check_url_passwords(flags.text("endpoints")).map_err(Exit::bad_args)?;
         let tls = tls::from_flags(flags)?;
         let found = runtime.block_on(discover::endpoints(flags))?;
         let endpoints: Vec<String> = match found.is_empty() {
@@ -246,6 +247,7 @@ impl Session {
         user: Option<(String, String)>,
         tls: Option<Tls>,
     ) -> Result<Client, Exit> {
+        go::check_url_passwords(endpoint).map_err(Exit::bad_args)?;
         Config { user, token: None, tls, tls_flag_prefix: "--dest-", ..self.config.clone() }.client(endpoint)
     }
 
@@ -280,27 +282,32 @@ fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// Fills in unset flags from `ETCDCTL_*` variables. Returns the variables with invalid values, which etcdctl ignores.
+/// Fills in unset flags from `ETCDCTL_*` variables. Returns the ignored variables, each with the reason.
 pub(crate) fn apply_environment(flags: &mut Values) -> Vec<String> {
-    let mut invalid = Vec::new();
+    let mut ignored = Vec::new();
+    // etcdctl would send `name:password` as the user's name, which etcd logs.
+    let has_password = !is_silent() && flags.changed("user") && flags.text("user").contains(':');
     for flag in GLOBAL_FLAGS {
         let name = variable(flag.name);
         if !flags.changed(flag.name)
             && flags.find(flag.name).is_some()
             && let Ok(value) = std::env::var(&name)
             && !value.is_empty()
-            && let Err(error) = flags.set(flag.name, &value)
         {
-            invalid.push(format!("{name}: {error}"));
+            if flag.name == "password" && has_password {
+                ignored.push(format!("{name}: --user has a password; for a name with a colon, set ETCDCTL_USER"));
+            } else if let Err(error) = flags.set(flag.name, &value) {
+                ignored.push(format!("{name}: {error}"));
+            }
         }
     }
-    invalid
+    ignored
 }
 
 /// Fills in unset flags from `ETCDCTL_*` variables, and warns about invalid and unrecognized variables.
 pub fn read_environment(flags: &mut Values) {
-    for invalid in apply_environment(flags) {
-        warn(format_args!("ignoring {}", crate::redact_keys(&invalid)));
+    for ignored in apply_environment(flags) {
+        warn(format_args!("ignoring {ignored}"));
     }
     // etcdctl also reports an empty variable as unrecognized.
     let has_value = |flag| std::env::var(variable(flag)).is_ok_and(|value| !value.is_empty());
@@ -309,7 +316,8 @@ pub fn read_environment(flags: &mut Values) {
     for (name, value) in std::env::vars_os() {
         let name = name.to_string_lossy().into_owned();
         if name.starts_with("ETCDCTL_") && !known.contains(&name) && !OTHER_VARIABLES.contains(&name.as_str()) {
-            let assignment = format!("{name}={}", value.to_string_lossy());
+            // Any unknown or misspelled variable may hold a password.
+            let assignment = format!("{name}={}", if value.is_empty() { "" } else { go::MASK });
             let quoted = go::json_string(assignment.as_bytes());
             log::line("warn", None, "unrecognized environment variable", &[("environment-variable", quoted)]);
         }
@@ -323,12 +331,12 @@ fn print_environment(flags: &Values) {
     for flag in names {
         let text = flags.text(flag.name);
         let shown = match flag.name {
-            "endpoints" => format!("[{text}]"),
-            "password" | "auth-jwt-token" if !text.is_empty() => "********".to_string(),
+            "endpoints" => format!("[{}]", go::redact_value(text)),
+            "password" | "auth-jwt-token" if !text.is_empty() => go::MASK.to_string(),
             "user" => text.split(':').next().unwrap_or_default().to_string(),
-            _ => crate::redact_keys(text).into_owned(),
+            _ => go::redact_value(text),
         };
-        let _ = writeln!(std::io::stderr(), "{}={shown}", variable(flag.name));
+        let _ = writeln!(std::io::stderr(), "{}={}", variable(flag.name), go::escape(&shown));
     }
 }
 

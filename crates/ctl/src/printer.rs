@@ -14,7 +14,6 @@ pub(crate) use json::writer::Object;
 pub(crate) use listing::{Listing, Row};
 pub(crate) use table::{PAIR_TITLES, lease_text, leases as lease_table, pair_cells};
 
-use crate::cli::report::is_control;
 use crate::exit::{BAD_FEATURE, Exit};
 use cetera_proto::ceterapb::FoldersResponse;
 use cetera_proto::etcdserverpb::{
@@ -130,13 +129,9 @@ impl Format {
     }
 }
 
-/// Formats a key or a value for one line of a terminal. Quotes it as Go does if it would be unsafe or ambiguous.
+/// Formats a key or a value for one line of a terminal, or for `--hex`.
 pub(crate) fn printable(bytes: &[u8], hex: bool) -> String {
-    match str::from_utf8(bytes) {
-        _ if hex => bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect(),
-        Ok(text) if !text.contains(is_control) && !text.starts_with('"') && text.trim() == text => text.to_owned(),
-        _ => cetera_formats::quote(bytes),
-    }
+    if hex { bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect() } else { cetera_formats::printable(bytes) }
 }
 
 fn member_rows(list: &MemberListResponse) -> (Vec<&'static str>, Vec<Vec<String>>) {

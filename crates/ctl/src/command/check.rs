@@ -9,7 +9,7 @@ use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
 use crate::exit::{BAD_FEATURE, ERROR, Exit, INVALID_INPUT};
 use cetera_etcd::Client;
-use cetera_formats::quote;
+use cetera_formats::{quote, shell_word};
 use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest};
 use load::{Load, Outcome};
 use std::time::Duration;
@@ -164,8 +164,8 @@ fn unused_prefix(session: &Session, invocation: &Invocation) -> Result<String, E
     if found.kvs.is_empty() {
         return Ok(prefix.to_string());
     }
-    let quoted = quote(prefix.as_bytes());
-    let text = format!("prefix {quoted} has keys. Delete with 'etcdctl del --prefix {prefix}' first");
+    let (quoted, word) = (quote(prefix.as_bytes()), shell_word(prefix.as_bytes()));
+    let text = format!("prefix {quoted} has keys. Delete with 'etcdctl del --prefix {word}' first");
     Err(Exit::new(INVALID_INPUT, text))
 }
 

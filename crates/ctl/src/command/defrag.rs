@@ -1,6 +1,7 @@
 //! Implements `defrag`.
 
 use super::MAINTENANCE;
+use crate::cli::report::note;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::{ERROR, Exit};
@@ -38,7 +39,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         match result {
             Ok(_) => print(format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n").as_bytes())?,
             Err(e) => {
-                eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({e})");
+                note(format_args!("Failed to defragment etcd member[{endpoint}]. took {took}. ({e})"));
                 failed = true;
             }
         }

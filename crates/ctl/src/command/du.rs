@@ -54,6 +54,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         })
     };
     let mut found = fetch(&request)?;
+    // The server also limits a page by bytes, so only the cursor marks the end.
     while !found.after.is_empty() {
         request.after = std::mem::take(&mut found.after);
         let more = fetch(&request)?;

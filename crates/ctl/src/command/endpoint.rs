@@ -1,6 +1,7 @@
 //! Implements `endpoint health`, `endpoint status` and `endpoint hashkv`.
 
 use super::{MAINTENANCE, alarm};
+use crate::cli::report::note;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
 use crate::exit::{ERROR, Exit};
@@ -121,7 +122,7 @@ fn query_each<R: rpc::Request>(
         match session.call_with(&session.endpoint_client(&endpoint)?, request) {
             Ok(response) => list.push((endpoint, response)),
             Err(e) => {
-                eprintln!("Failed to get the {what} of endpoint {endpoint} ({e})");
+                note(format_args!("Failed to get the {what} of endpoint {endpoint} ({e})"));
                 failed = Some(e);
             }
         }

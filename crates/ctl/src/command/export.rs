@@ -3,7 +3,7 @@
 mod output;
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation, bytes_text};
+use crate::cli::{Command, Flag, Invocation, bytes_text, warn_always};
 use crate::connect::{Session, read_environment, rpc};
 use crate::exit::Exit;
 use crate::printer::Format;
@@ -154,7 +154,7 @@ fn from_snapshot(path: &Path, target: &Path, prefix: &[u8], revision: i64, outpu
     }
     let database = Database::open(&file).map_err(failed)?;
     if !check_sum(&file).map_err(failed)? {
-        let _ = writeln!(io::stderr(), "Warning: {name} has no checksum, so corrupt values cannot be detected");
+        warn_always(format_args!("{name} has no checksum, so corrupt values cannot be detected"));
     }
     let found = Prefix::read(&database, prefix, revision).map_err(failed)?.map_err(|Unavailable { first, last }| {
         let problem = if revision < first { "has been compacted" } else { "is a future revision" };

@@ -10,7 +10,7 @@ mod summary;
 
 use super::KEY_VALUE;
 use super::signal::Stop;
-use crate::cli::{Command, Flag, Invocation, print};
+use crate::cli::{Command, Flag, Invocation, print, warn_always};
 use crate::connect::Session;
 use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
 use crate::transfer::client::Bounded;
@@ -19,7 +19,6 @@ use input::Input;
 use load::Loader;
 use record::Encoding;
 use std::ffi::OsStr;
-use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -104,12 +103,13 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let path = Path::new(OsStr::from_bytes(file));
     let name = if file == b"-" { "standard input".to_owned() } else { path.display().to_string() };
     let mut input = Input::new(open_seekable(path).map_err(Exit::error)?, name.clone(), options);
-    let total = input.validate().map_err(|error| Exit::new(INVALID_INPUT, format!("{error}\nNothing was written.")))?;
+    let total =
+        input.validate().map_err(|error| Exit::new(INVALID_INPUT, format!("{error}\n  Nothing was written.")))?;
     if let Some(warning) = input.warning {
-        let _ = writeln!(io::stderr(), "Warning: {name} {warning}");
+        warn_always(format_args!("{name} {warning}"));
     }
     if total == 0 {
-        let _ = writeln!(io::stderr(), "Warning: {name} has no keys; check that the export succeeded");
+        warn_always(format_args!("{name} has no keys; check that the export succeeded"));
     }
 
     let mut loader = Loader::new(Bounded::new(&session)?, options, total);
@@ -121,6 +121,6 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         }
     });
     let summary = &loader.summary;
-    loaded.map_err(|(code, error)| Exit::new(code, format!("{error}\n{}", summary.incomplete())))?;
+    loaded.map_err(|(code, error)| Exit::new(code, format!("{error}\n  {}", summary.incomplete())))?;
     print(if is_json { summary.json() } else { summary.text() }.as_bytes())
 }

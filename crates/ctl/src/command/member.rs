@@ -127,6 +127,7 @@ fn peer_urls(invocation: &Invocation) -> Result<Vec<String>, Exit> {
     if urls.is_empty() {
         return Err(Exit::bad_args("member peer urls not provided"));
     }
+    go::check_url_passwords(urls).map_err(Exit::error)?;
     Ok(urls.split(',').map(str::to_string).collect())
 }
 

@@ -10,10 +10,10 @@ use crate::printer::bytes_text;
 use cetera_etcd::raw::{Destination, Status};
 use cetera_formats::{format_duration, json_string};
 use std::ffi::OsStr;
-use std::fs::{self, OpenOptions};
+use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, IsTerminal, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -133,7 +133,11 @@ fn create_part_file(path: &Path) -> Result<PathBuf, Exit> {
     name.push(".part");
     let part = PathBuf::from(name);
     let created = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part);
-    created.map_err(|e| Exit::new(INTERRUPTED, format!("could not open {} ({e})", part.display())))?;
+    let file = created.map_err(|e| Exit::new(INTERRUPTED, format!("could not open {} ({e})", part.display())))?;
+    // An existing file would keep its mode. This is best effort, because some file systems have no modes.
+    if file.metadata().is_ok_and(|found| found.is_file()) {
+        let _ = file.set_permissions(Permissions::from_mode(0o600));
+    }
     info("created temporary db file", &[("path", text(&part.display().to_string()))]);
     Ok(part)
 }

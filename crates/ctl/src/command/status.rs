@@ -4,11 +4,13 @@
 use std::time::{Duration, Instant};
 
 use cetera_etcd::{Code, Tls};
+use cetera_formats::{redact, report_line};
 use cetera_proto::etcdserverpb::{MemberListRequest, StatusRequest};
 use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::MAINTENANCE;
+use crate::cli::report::json_line;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, http, rpc};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
@@ -41,7 +43,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         }
         std::thread::sleep(RETRY);
     };
-    print(if session.format.is_json() { format!("{status}\n") } else { sentences(&status) }.as_bytes())?;
+    print(
+        if session.format.is_json() { json_line(&redact(&status.to_string())) } else { sentences(&status) }.as_bytes(),
+    )?;
     if status["healthy"] == true { Ok(()) } else { Err(Exit::silent(1)) }
 }
 
@@ -127,9 +131,9 @@ fn combine(responses: &[(&String, Result<Value, String>)]) -> Option<Value> {
     Some(status)
 }
 
-/// Members choose their names, so control characters are replaced.
+/// Members choose their names, so control characters are escaped.
 fn sentences(status: &Value) -> String {
-    let line = |text: &Value| text.as_str().unwrap_or_default().replace(char::is_control, "\u{fffd}") + "\n";
+    let line = |text: &Value| report_line(text.as_str().unwrap_or_default()) + "\n";
     let details = status["details"].as_array().into_iter().flatten();
     details.fold(line(&status["summary"]), |text, detail| text + "- " + &line(detail))
 }

@@ -6,6 +6,7 @@ mod words;
 
 use super::KEY_VALUE;
 use crate::argify::argify;
+use crate::cli::report::note;
 use crate::cli::{Command, Flag, Invocation, Values, parse_line, warn_ignored};
 use crate::connect::{Session, rpc};
 use crate::exit::{Exit, INTERRUPTED, INVALID_INPUT};
@@ -96,7 +97,7 @@ async fn warn_if_unreachable(session: &Session) -> Infallible {
     let client = session.client.with_timeout(Some(session.config.dial_timeout).filter(|limit| !limit.is_zero()));
     if let Err(error) = rpc::call(&client, &MemberListRequest { linearizable: false }).await {
         let cause = if error.0.unreachable { error.0.message } else { error.to_string() };
-        eprintln!("no response from {} yet: {cause}; still trying", session.endpoints.join(", "));
+        note(format_args!("no response from {} yet: {cause}; still trying", session.endpoints.join(", ")));
     }
     std::future::pending().await
 }
@@ -167,7 +168,7 @@ async fn interactive(
                 Exit::new(INVALID_INPUT, format!("error reading watch request line: {error}"))
             })?,
         };
-        let shown = String::from_utf8_lossy(&line).into_owned();
+        let shown = cetera_formats::report_line(&String::from_utf8_lossy(&line));
         let mut args = argify(&line).map_err(|e| Exit::new(INVALID_INPUT, e))?;
         if args.is_empty() {
             eprintln!("Invalid command: {shown} (watch and progress supported)");

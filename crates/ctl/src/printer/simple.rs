@@ -62,12 +62,7 @@ impl Simple {
             Output::Health(list) => self.health(list),
             Output::Status(list) => self.rows(&status_rows(list).1),
             Output::HashKv(list) => self.rows(&hash_rows(list).1),
-            Output::Space(r) => {
-                for (sizes, name) in space::columns(r) {
-                    self.out.extend_from_slice(sizes.as_bytes());
-                    self.bytes(name);
-                }
-            }
+            Output::Space(r) => space::lines(r, self.hex).iter().for_each(|line| self.line(line)),
             Output::Changed(text, _) => self.line(text),
             Output::AuthStatus(r) => {
                 self.line(format_args!("Authentication Status: {}", r.enabled));
@@ -97,7 +92,7 @@ impl Simple {
 
     fn bytes(&mut self, bytes: &[u8]) {
         if self.hex {
-            self.line(bytes.iter().map(|b| format!("\\x{b:02x}")).collect::<String>());
+            self.line(super::printable(bytes, true));
         } else {
             self.out.extend_from_slice(bytes);
             self.out.push(b'\n');

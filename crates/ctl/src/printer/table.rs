@@ -17,7 +17,7 @@ pub(super) fn text(output: &Output<'_>, hex: bool) -> Option<Vec<u8>> {
         Output::Health(list) => health_rows(list),
         Output::Status(list) => status_rows(list),
         Output::HashKv(list) => hash_rows(list),
-        Output::Space(r) => space::rows(r),
+        Output::Space(r) => return Some(of_text(&space::TITLES, space::rows(r, hex))),
         _ => return None,
     };
     Some(crate::cli::table_text(&titles, &rows).into_bytes())

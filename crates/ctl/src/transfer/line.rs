@@ -4,11 +4,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cetera_formats::escape_json;
 use cetera_proto::mvccpb::KeyValue;
 use serde_json::Value;
-
-/// Characters that JSON allows in a string, but that some tools treat as line breaks.
-const LINE_BREAKS: [(&str, &str); 3] = [("\u{85}", "\\u0085"), ("\u{2028}", "\\u2028"), ("\u{2029}", "\\u2029")];
 
 /// Returns the line for a pair, including the newline.
 pub(crate) fn format(pair: &KeyValue) -> String {
@@ -22,13 +20,7 @@ pub(crate) fn format(pair: &KeyValue) -> String {
 /// Formats `bytes` as the JSON member `name`, or `name_base64` if they are not UTF-8.
 pub(crate) fn field(name: &str, bytes: &[u8]) -> String {
     let Ok(text) = str::from_utf8(bytes) else { return format!(r#""{name}_base64":"{}""#, STANDARD.encode(bytes)) };
-    let mut json = format!(r#""{name}":{}"#, Value::from(text));
-    if !text.is_ascii() {
-        for (character, escape) in LINE_BREAKS {
-            json = json.replace(character, escape);
-        }
-    }
-    json
+    format!(r#""{name}":{}"#, escape_json(&Value::from(text).to_string()))
 }
 
 #[cfg(test)]

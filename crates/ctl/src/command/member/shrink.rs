@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use cetera_etcd::Client;
-use cetera_formats::quote;
+use cetera_formats::{printable, quote};
 use cetera_proto::etcdserverpb::{Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, StatusRequest};
 
+use crate::cli::report::note;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
 use crate::exit::Exit;
@@ -64,7 +65,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             }
             Err(Failure::Temporary(reason)) => {
                 if reason != last_reason {
-                    eprintln!("Waiting: {reason}");
+                    note(format_args!("Waiting: {reason}"));
                     last_reason = reason;
                 }
                 std::thread::sleep(RETRY);
@@ -132,5 +133,5 @@ async fn reach(session: &Session, member: &Member) -> Option<(Client, u64)> {
 }
 
 fn name(member: &Member) -> String {
-    if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.escape_debug().to_string() }
+    if member.name.is_empty() { format!("{:x}", member.id) } else { printable(member.name.as_bytes()) }
 }

@@ -2,6 +2,7 @@
 
 use super::backlog::{Backlog, End};
 use crate::cli::print;
+use crate::cli::report::note;
 use crate::connect::{in_background, rpc, show};
 use crate::exit::{ERROR, Exit, INTERRUPTED};
 use crate::job::signals::Signals;
@@ -89,7 +90,7 @@ impl Handler {
             Err(error) => error,
         };
         let words: Vec<String> = self.command.iter().map(|w| quote(w)).collect();
-        writeln!(stderr(), "command [{}] error ({error})", words.join(" "))?;
+        note(format_args!("command [{}] error ({error})", words.join(" ")));
         Err(Exit::silent(ERROR))
     }
 }
