@@ -18,11 +18,14 @@ macro_rules! with_both_servers {
     )*};
 }
 
+#[cfg(feature = "backup")]
+mod awkward;
 mod completion;
 mod input;
 mod jobs;
 mod prompt;
 mod reading;
+mod secrets;
 mod store;
 mod terminal;
 mod usage;

@@ -12,6 +12,26 @@ with_both_servers!(
     tables_escape_and_align
 );
 
+#[test]
+fn du_quotes_names_and_reads_every_page() {
+    let store = Store::start(crate::CETERA.as_ref());
+    store.put_keys(r"'a/\x1b[2J\n\u009b\u202e/k' b/{10..21}$(printf %0100000d 0)/k");
+    for format in ["simple", "table"] {
+        let out = store.ok(&format!("cetera du a/ -w {format}"));
+        assert!(out.contains(r#" "a/\x1b[2J\n\u009b\u202e/""#), "{out}");
+    }
+    // These names exceed the size of a page.
+    assert_eq!(store.json("cetera du b/")["folders"].as_array().map(Vec::len), Some(12));
+}
+
+#[test]
+fn a_tree_shows_the_rest_of_a_deep_key_as_one_name() {
+    let (store, key) = (Store::start(crate::CETERA.as_ref()), "b/".repeat(100) + "k");
+    store.put_keys(&key);
+    let tree = store.ok("cetera ls --tree");
+    assert_eq!((tree.lines().count(), tree.replace([' ', '\n'], "")), (64 + 1, key));
+}
+
 /// T-32.
 fn ls_lists_folders(store: &Store) {
     assert_eq!(store.json("cetera ls")["entries"], json!([]));
