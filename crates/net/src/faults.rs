@@ -11,6 +11,7 @@
 //! | `sync_error` | Fails every fsync with this `errno`; the data may or may not be durable |
 //! | `write_error` | Fails every write, create, rename and preallocation with this `errno` |
 //! | `space_error` | Fails every create, preallocation and write that needs new space with this `errno` |
+//! | `no_free_space` | If 1, reports that the disk has no free space |
 //! | `wall_offset_ms` | Shifts the wall clock; may be negative |
 //! | `clock_jump_ms` | Advances the monotonic clock; never decreases within a process |
 //! | `clock_drift_ppm` | Speeds up the monotonic clock, or slows it if negative; read only at startup |
@@ -30,6 +31,7 @@ pub struct Faults {
     pub sync_error: AtomicI64,
     pub write_error: AtomicI64,
     pub space_error: AtomicI64,
+    pub no_free_space: AtomicI64,
     wall_offset_ms: AtomicI64,
     clock_jump_ms: AtomicI64,
     clock_drift_ppm: AtomicI64,
@@ -43,6 +45,7 @@ impl Faults {
             "sync_error" => &self.sync_error,
             "write_error" => &self.write_error,
             "space_error" => &self.space_error,
+            "no_free_space" => &self.no_free_space,
             "wall_offset_ms" => &self.wall_offset_ms,
             "clock_jump_ms" => &self.clock_jump_ms,
             "clock_drift_ppm" => &self.clock_drift_ppm,

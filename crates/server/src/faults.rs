@@ -91,7 +91,7 @@ impl<V: Vfs> Vfs for FaultyVfs<V> {
     }
 
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
-        self.0.free_bytes(dir)
+        if faults().no_free_space.load(Ordering::Relaxed) == 0 { self.0.free_bytes(dir) } else { Ok(0) }
     }
 
     fn pin(&self, dir: &Path) -> io::Result<Option<Box<dyn Lock>>> {

@@ -49,7 +49,8 @@ fn readiness(place: &Place) -> String {
     page(place, "/readyz")
 }
 
-/// Starts a `grpc-proxy` for both members, and a watch of `key` that it serves from `first`. The watch requires a leader.
+/// Starts a `grpc-proxy` for both members, and a watch of `key` that it serves from `first`. The watch requires a
+/// leader.
 fn watch_through_proxy(first: &Place, second: &Place, dir: &Path) -> (Member, Member) {
     let (address, endpoints) = (free_address(), format!("{},{}", first.client, second.client));
     let mut proxy = Command::new(CETERA);
@@ -169,4 +170,23 @@ fn an_idle_follower_with_a_hung_disk_is_not_ready() {
 
     delay_disk(hung, Duration::ZERO);
     await_ready(hung);
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_member_is_not_ready_while_only_its_disk_is_full() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let places = ["one", "two", "three"].map(|name| place(name, &dir));
+    let all = cluster(&places.each_ref());
+    let members: Vec<Member> = places.iter().map(|place| start(place, &all)).collect();
+    members.iter().for_each(Member::await_serving);
+    let set_faults = |text| fs::write(places[0].data.with_extension("faults"), text).expect("a file");
+    wait::until("the member to be ready", || readiness(&places[0]) == "ok\n");
+    set_faults("no_free_space 1\n");
+    wait::until("the member to be unready", || readiness(&places[0]) != "ok\n");
+    until(&places[1].client, &["put", "key", "value"], |_| true);
+    wait::until("another member to be ready", || readiness(&places[1]) == "ok\n");
+    set_faults("no_free_space 0\n");
+    wait::until("the member to be ready again", || readiness(&places[0]) == "ok\n");
+    assert_eq!(get(&places[0], "key"), "value");
 }
