@@ -26,7 +26,20 @@ Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint rep
 
 const RETRY: Duration = Duration::from_millis(500);
 const NO_PAGE: &str = "HTTP status 404";
-const OF_CLUSTER: &str = ", from an endpoint of cluster ";
+
+/// The reason that an endpoint gave no status.
+#[derive(Debug)]
+struct Failure {
+    message: String,
+    /// The ID of the endpoint's cluster, if it has no status page but names one.
+    cluster_id: Option<String>,
+}
+
+impl From<String> for Failure {
+    fn from(message: String) -> Self {
+        Self { message, cluster_id: None }
+    }
+}
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     invocation.require_args(0, "status takes no arguments")?;
@@ -77,32 +90,32 @@ async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) 
         let page = http::get(endpoint, tls.as_ref(), "/cetera/status");
         let page = tokio::time::timeout(session.config.command_timeout, page).await.unwrap_or(Err("timed out".into()));
         if let Some(error) = page.as_ref().err().filter(|error| error.to_string().contains(NO_PAGE)) {
-            return Err(format!("{error}{}", identify(session, endpoint).await?));
+            return Err(Failure { message: error.to_string(), cluster_id: identify(session, endpoint).await? });
         }
         let status = serde_json::from_slice::<Value>(&page.map_err(|error| error.to_string())?).unwrap_or_default();
-        if status["summary"].is_string() { Ok(status) } else { Err("the response is not a status".to_owned()) }
+        if status["summary"].is_string() { Ok(status) } else { Err("the response is not a status".to_owned().into()) }
     };
     let responses: Vec<_> = endpoints.iter().zip(join_all(endpoints.iter().map(get)).await).collect();
-    errors.extend(responses.iter().filter_map(|(endpoint, it)| Some(format!("{endpoint}: {}", it.as_ref().err()?))));
+    errors.extend(
+        responses.iter().filter_map(|(endpoint, it)| Some(format!("{endpoint}: {}", it.as_ref().err()?.message))),
+    );
     combine(&responses)
 }
 
-/// Describes an endpoint that has no status page, such as an etcd member or a proxy. Fails if it serves no cluster.
-async fn identify(session: &Session, endpoint: &str) -> Result<String, String> {
+/// Returns the cluster ID of an endpoint without a status page, such as an etcd member. Fails if it serves no cluster.
+async fn identify(session: &Session, endpoint: &str) -> Result<Option<String>, String> {
     let client = session.config.plain_builder(endpoint).build().map_err(|error| error.to_string())?;
     match rpc::quietly(rpc::call(&client, &StatusRequest {})).await {
-        Ok(status) => {
-            Ok(status.header.map(|header| format!("{OF_CLUSTER}{:x}", header.cluster_id)).unwrap_or_default())
-        }
+        Ok(status) => Ok(status.header.map(|header| format!("{:x}", header.cluster_id))),
         Err(error) if matches!(error.0.code, Code::Unavailable | Code::DeadlineExceeded) => Err(error.to_string()),
         // It may be a metrics port, or require a login.
-        Err(_) => Ok(String::new()),
+        Err(_) => Ok(None),
     }
 }
 
 /// Prefers a member that sees a quorum, because another may be on the wrong side of a partition. The result is healthy
 /// only if every endpoint says so of the same cluster.
-fn combine(responses: &[(&String, Result<Value, String>)]) -> Option<Value> {
+fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
     let reports = responses.iter().filter_map(|(endpoint, response)| Some((endpoint, response.as_ref().ok()?)));
     let (first, chosen) = reports.min_by_key(|(_, it)| (it["quorum"] != true, it["healthy"] == true))?;
     let is_other =
@@ -115,12 +128,12 @@ fn combine(responses: &[(&String, Result<Value, String>)]) -> Option<Value> {
         )),
         Ok(other) if other["healthy"] == true || chosen["healthy"] != true => None,
         Ok(other) => Some(format!("{endpoint} reports: {}", other["summary"].as_str().unwrap_or_default())),
-        Err(error) if error.split_once(OF_CLUSTER).zip(cluster_id).is_some_and(|((_, other), own)| other != own) => {
+        Err(error) if error.cluster_id.as_ref().zip(cluster_id).is_some_and(|(other, own)| other != own) => {
             Some(format!("{endpoint} and {first} belong to different clusters. Correct --endpoints."))
         }
         // etcd members, older releases and proxies have no such page.
-        Err(error) if error.contains(NO_PAGE) || chosen["healthy"] != true => None,
-        Err(error) => Some(format!("{endpoint} did not report its status: {error}.")),
+        Err(error) if error.message.contains(NO_PAGE) || chosen["healthy"] != true => None,
+        Err(error) => Some(format!("{endpoint} did not report its status: {}.", error.message)),
     });
     let (objections, mut status): (Vec<_>, _) = (objections.map(Value::from).collect(), chosen.clone());
     if chosen["healthy"] == true && !objections.is_empty() {
@@ -149,14 +162,17 @@ mod tests {
         let status = |cluster: &str, healthy: bool| {
             Ok(json!({"cluster": cluster, "healthy": healthy, "quorum": true, "summary": "", "details": []}))
         };
+        let failure = |message: &str, cluster_id: Option<&str>| {
+            Err(Failure { message: message.to_owned(), cluster_id: cluster_id.map(str::to_owned) })
+        };
         let cases = [
             (status("a", true), true),
-            (Err(NO_PAGE.to_owned()), true),
-            (Err(format!("{NO_PAGE}{OF_CLUSTER}a")), true),
-            (Err(format!("{NO_PAGE}{OF_CLUSTER}b")), false),
+            (failure(NO_PAGE, None), true),
+            (failure(NO_PAGE, Some("a")), true),
+            (failure(NO_PAGE, Some("b")), false),
             (status("b", true), false),
             (status("a", false), false),
-            (Err("connection refused".to_owned()), false),
+            (failure("connection refused", None), false),
         ];
         let (one, two) = ("one".to_owned(), "two".to_owned());
         for (second, is_healthy) in cases {
