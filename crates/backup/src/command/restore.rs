@@ -3,8 +3,9 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
-use cetera_archive::restore::{self, Restored, Target, time_text};
+use cetera_archive::restore::{self, Archive, Restored, Target, time_text};
 use cetera_archive::snapshot;
 use cetera_args::exit::Exit;
 use cetera_args::{Command, Flag, Invocation, Values};
@@ -16,10 +17,12 @@ use super::progress::Progress;
 use super::scratch::Scratch;
 use super::session::{self, Session};
 
+const TAKEOVER_POLL: Duration = Duration::from_secs(2);
+
 pub(super) const COMMAND: Command = Command {
     long: "Write the state at a revision or time as a snapshot file, and print the command that restores it.
 
-The default is the latest state of the newest timeline. If the requested point cannot be restored,
+The default is the latest state of the archive's owner. If the requested point cannot be restored,
 the command fails and names the nearest one that can. It never overwrites a file.",
     example: "cetera backup restore file:///var/backups/cetera --output latest.db
 cetera backup restore s3://backups/prod --to-time 2026-03-01T09:30:00Z --output before.db",
@@ -40,7 +43,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let unwritable = |error: io::Error| Exit::error(format!("cannot write {}: {error}", output.display()));
     let staging = Scratch::create(dir).map_err(unwritable)?;
     let scratch = session::scratch(invocation, dir)?;
-    let restored = restore::restore(&session.reader(&scratch), &session.load()?, session.timeline, target)?;
+    let restored = restore::restore(&session.reader(&scratch), &load(&session, target)?, session.timeline, target)?;
     let replay_time = session.take_replay_time();
     let size = write(&restored, &staging, &output, &session.progress).map_err(unwritable)?;
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(unwritable)?;
@@ -79,6 +82,28 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         "warnings": *session.warnings.borrow(),
     });
     session.format.print(&lines, &with_counts(value, counts, replay_time))
+}
+
+/// Lists the archive. If a takeover is in progress, waits for its outcome, which decides what the latest state is.
+fn load(session: &Session, target: Target) -> Result<Archive, Exit> {
+    let archive = session.load()?;
+    let wait_ms = archive.unconfirmed_ms(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    if wait_ms == 0 || target != Target::Latest || session.timeline.is_some() {
+        return Ok(archive);
+    }
+    session.progress.line(&format!(
+        "Waiting up to {} s to confirm that the archive's owner has stopped; --timeline skips this",
+        wait_ms.div_ceil(1_000)
+    ));
+    let (started, contenders) = (Instant::now(), archive.contenders().len());
+    loop {
+        let left = Duration::from_millis(wait_ms).saturating_sub(started.elapsed());
+        std::thread::sleep(left.min(TAKEOVER_POLL));
+        let archive = session.load()?;
+        if left <= TAKEOVER_POLL || archive.contenders().len() < contenders {
+            return Ok(archive);
+        }
+    }
 }
 
 fn read_target(flags: &Values) -> Result<Target, Exit> {
