@@ -9,7 +9,7 @@ const REVISIONS = '"create_revision":2,"mod_revision":5,"version":3';
 
 test("text is written as JSON strings and other bytes as base64", () => {
   expect(writeLine(pair("/a", encode('é"\\\n\x01\x7f\u2028')))).toBe(
-    `{"key":"/a","value":"é\\"\\\\\\n\\u0001\x7f\\u2028",${REVISIONS}}\n`,
+    `{"key":"/a","value":"é\\"\\\\\\n\\u0001\\u007f\\u2028",${REVISIONS}}\n`,
   );
   expect(writeLine(pair("\xff", "\xed\xa0\x80", "9007199254740993"))).toBe(
     `{"key_base64":"/w==","value_base64":"7aCA",${REVISIONS},"lease":"0020000000000001"}\n`,

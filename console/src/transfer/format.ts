@@ -73,7 +73,7 @@ export function writeLine({ key, value, created, modified, version, lease }: Pai
     version,
     lease: lease === "0" ? undefined : hexId(lease).padStart(16, "0"),
   };
-  // Some tools treat these characters as line breaks.
+  // As in `cetera export`: these characters control a terminal, reorder text or break lines.
   const escape = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return `${JSON.stringify(record).replace(/[\u0085\u2028\u2029]/g, escape)}\n`;
+  return `${JSON.stringify(record).replace(/[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g, escape)}\n`;
 }
