@@ -12,6 +12,11 @@ impl Config {
     pub fn verifies_peers(&self) -> bool {
         !self.peer_tls.ca.is_empty() && !self.peer_tls.cert.is_empty() && self.listen_peer.iter().all(Url::is_secure)
     }
+
+    /// Returns whether clients that use TLS need a certificate.
+    pub fn verifies_clients(&self) -> bool {
+        self.client_tls.client_cert_auth || !self.client_tls.ca.is_empty()
+    }
 }
 
 pub(crate) fn check(config: &Config) -> Result<(), String> {

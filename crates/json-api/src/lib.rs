@@ -39,7 +39,7 @@ pub use route::{Route, calls, route};
 pub use status::Status;
 pub use transcoder::Transcoder;
 pub use values::Values;
-pub use wire_types::hide_mistyped_fields;
+pub use wire_types::{hide_mistyped_fields, inspect_request};
 
 #[cfg(test)]
 mod tests;

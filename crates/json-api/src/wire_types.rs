@@ -1,7 +1,8 @@
 //! Hides request fields that have the wrong wire type, which Go's protobuf treats as unknown fields (G-1).
 //!
 //! `prost` rejects such a field, so this module gives it a number that no request uses. The frontend does that first,
-//! so that the audit log, the services and the Raft log all see the same request.
+//! so that the audit log, the services and the Raft log all see the same request. The same pass counts the
+//! request's list elements, from which the frontend estimates its memory.
 
 use std::sync::LazyLock;
 
@@ -15,6 +16,9 @@ use crate::schema::{Field, Kind, Schema};
 const UNKNOWN_BITS: u8 = 15 << 3;
 /// `prost` rejects deeper messages.
 const DEPTH_MAX: usize = 100;
+
+/// This many numbers in a packed list take no more memory than one message in a list.
+const NUMBERS_PER_ELEMENT: usize = 32;
 
 const VARINT: u64 = 0;
 const FIXED_64: u64 = 1;
@@ -34,13 +38,18 @@ static REQUESTS: LazyLock<Vec<Option<usize>>> = LazyLock::new(|| {
 
 /// Turns fields with the wrong wire type into unknown fields. Returns any other request unchanged, without copying it.
 pub fn hide_mistyped_fields(method: &Method, request: Bytes) -> Bytes {
-    let Some(message) = REQUESTS[method.id as usize] else { return request };
-    let mut scan = Scan { schema: Schema::get(), request: &request, copy: None };
+    inspect_request(method, request).0
+}
+
+/// Works like [`hide_mistyped_fields`], and also counts the list elements that decoding the request would allocate.
+/// An element of a nested list counts twice, because the response also describes every level above it.
+pub fn inspect_request(method: &Method, request: Bytes) -> (Bytes, usize) {
+    let Some(message) = REQUESTS[method.id as usize] else { return (request, 0) };
+    let mut scan = Scan { schema: Schema::get(), request: &request, copy: None, elements: 0 };
     // The service reports a malformed request.
-    match scan.message(message, &request, DEPTH_MAX).and(scan.copy) {
-        Some(copy) => copy.into(),
-        None => request,
-    }
+    let is_wellformed = scan.message(message, &request, DEPTH_MAX).is_some();
+    let Scan { copy, elements, .. } = scan;
+    (copy.filter(|_| is_wellformed).map_or(request, Bytes::from), elements)
 }
 
 struct Scan<'a> {
@@ -48,6 +57,7 @@ struct Scan<'a> {
     request: &'a [u8],
     /// The request with its changes, once there are any.
     copy: Option<Vec<u8>>,
+    elements: usize,
 }
 
 impl<'a> Scan<'a> {
@@ -61,6 +71,11 @@ impl<'a> Scan<'a> {
             let number = u32::try_from(key >> 3).ok()?;
             let Some(place) = message.numbered(number, (number as usize).wrapping_sub(1)) else { continue };
             let field = &message.fields[place];
+            if field.list {
+                let is_packed = !matches!(field.kind, Kind::Bytes | Kind::String | Kind::Message(_));
+                self.elements +=
+                    1 + usize::from(depth < DEPTH_MAX) + if is_packed { value.len() / NUMBERS_PER_ELEMENT } else { 0 };
+            }
             if !accepts(field, key & 7) {
                 self.renumber(start);
                 if key & 7 == START_GROUP {

@@ -97,6 +97,23 @@ impl LogFile {
         }
     }
 
+    /// Works like [`LogFile::open`], but keeps the file and its backups from users outside their group. Only the owner
+    /// can read a new file.
+    pub fn open_private(path: &Path, rotation: Option<&Rotation>) -> io::Result<LogFile> {
+        if rotation.is_some() {
+            path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        }
+        // The handle stays open, so that the reader of a pipe does not see it end.
+        let _created = rotation::open_private(path)?;
+        let backups = rotation::list_backups(path).unwrap_or_default();
+        for file in backups.iter().map(|backup| &**backup).chain([path]) {
+            if let Err(error) = rotation::exclude_others(file) {
+                warning!("cannot make a log private", "path" = Shown(file.display()), "error" = Shown(error));
+            }
+        }
+        LogFile::open(path, rotation)
+    }
+
     /// Appends `text`, rotating the file first if necessary.
     pub fn write(&mut self, text: &str) -> io::Result<()> {
         match self {

@@ -3,8 +3,9 @@
 //! Names, limits and defaults match etcd's (lumberjack's), so that existing collection and cleanup jobs keep working:
 //! `etcd.log` becomes `etcd-2026-11-23T05-06-01.993.log`, with `.gz` appended if it is compressed.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -96,12 +97,35 @@ impl RotatingFile {
         let time = ZonedDateTime::now().with_time_zone(zone).strftime(TIME_FORMAT).to_string();
         let (stem, extension) = parts(&self.path);
         fs::rename(&self.path, self.path.with_file_name(format!("{stem}-{time}{extension}")))?;
-        self.file = OpenOptions::new().create(true).append(true).open(&self.path)?;
+        self.file = open_like(&self.path, &self.file)?;
         self.bytes = 0;
         let (path, rotation) = (self.path.clone(), self.rotation.clone());
         // Clean up in the background so that logging does not block. The next rotation retries any failure.
         let clean_up = move || drop(clean_up(&path, &rotation));
         std::thread::Builder::new().name("log-rotation".into()).spawn(clean_up).map(drop)
+    }
+}
+
+/// Opens a file for appending. If it is new, only its owner can read it.
+pub(super) fn open_private(path: &Path) -> io::Result<File> {
+    OpenOptions::new().create(true).append(true).mode(0o600).open(path)
+}
+
+/// Opens a file for appending, and gives it the group and mode of `model`, so that a log collector keeps its access.
+fn open_like(path: &Path, model: &File) -> io::Result<File> {
+    let (file, model) = (open_private(path)?, model.metadata()?);
+    // Another group must not inherit the access. Some file systems have no modes.
+    let has_group = fchown(&file, None, Some(model.gid())).is_ok();
+    let _ = file.set_permissions(Permissions::from_mode(model.mode() & if has_group { 0o777 } else { 0o707 }));
+    Ok(file)
+}
+
+/// Removes all access for users outside a regular file's group. Ignores a link, such as `/dev/stdout`.
+pub(super) fn exclude_others(path: &Path) -> io::Result<()> {
+    let metadata = fs::symlink_metadata(path)?;
+    match metadata.is_file() && metadata.mode() & 0o007 != 0 {
+        true => fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o770)),
+        false => Ok(()),
     }
 }
 
@@ -128,7 +152,7 @@ fn clean_up(path: &Path, rotation: &Rotation) -> io::Result<()> {
 }
 
 /// Returns the backups, oldest first.
-fn list_backups(path: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn list_backups(path: &Path) -> io::Result<Vec<PathBuf>> {
     let (stem, extension) = parts(path);
     let is_backup = |name: &str| {
         let time = name.strip_prefix(&stem).and_then(|rest| rest.strip_prefix('-'));
@@ -149,8 +173,11 @@ fn compress(backup: &Path) -> io::Result<()> {
     let name =
         |suffix: &str| backup.with_file_name(format!("{}{suffix}", backup.file_name().unwrap_or_default().display()));
     let temporary = name(".gz.tmp");
-    let mut encoder = GzEncoder::new(File::create(&temporary)?, Compression::default());
-    io::copy(&mut File::open(backup)?, &mut encoder)?;
+    let mut plain = File::open(backup)?;
+    let file = open_like(&temporary, &plain)?;
+    file.set_len(0)?;
+    let mut encoder = GzEncoder::new(file, Compression::default());
+    io::copy(&mut plain, &mut encoder)?;
     encoder.finish()?;
     fs::rename(&temporary, name(".gz"))?;
     fs::remove_file(backup)

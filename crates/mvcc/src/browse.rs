@@ -12,7 +12,9 @@ use crate::tree::{KeyEnd, Totals};
 use crate::view::View;
 
 /// Maximum number of levels collapsed when each folder contains only one subfolder.
-pub(crate) const CHAIN_MAX: usize = 64;
+const CHAIN_MAX: usize = 64;
+/// A search or a listing of folders stops once its names take this much, because a single key can be very long.
+pub(crate) const NAMES_BYTES_MAX: usize = 1 << 20;
 
 /// An entry in a folder listing: a key or a subfolder.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -142,20 +144,21 @@ impl View {
     }
 
     /// Searches the keys with `prefix` for `needle`, starting at `start`. Stops after examining `keys_max` keys or
-    /// finding `found_max` matches.
+    /// finding `found_max` matches or a megabyte of them.
     pub fn find(&self, prefix: &[u8], start: &[u8], needle: &Needle, keys_max: usize, found_max: usize) -> Found {
         let end = prefix_end(prefix);
         let mut found = Found::default();
         let (mut key, mut lower) = (Vec::new(), Vec::new());
-        let mut examined = 0;
+        let (mut examined, mut bytes) = (0, 0);
         let all = &mut self.index.range(start.max(prefix), key_end(end.as_ref()));
         let stopped = all.try_for_each(|entry| {
             let key = entry.key().assemble(&mut key);
-            if examined == keys_max || found.keys.len() == found_max {
+            if examined == keys_max || found.keys.len() == found_max || bytes >= NAMES_BYTES_MAX {
                 return ControlFlow::Break(key.to_vec());
             }
             examined += 1;
             if entry.is_live() && needle.is_in(key, &mut lower) {
+                bytes += key.len();
                 found.keys.push(key.to_vec());
             }
             ControlFlow::Continue(())

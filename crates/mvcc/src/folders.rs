@@ -2,7 +2,7 @@
 
 use memchr::memmem::Finder;
 
-use crate::browse::{CHAIN_MAX, Cursor, key_end, prefix_end};
+use crate::browse::{Cursor, NAMES_BYTES_MAX, key_end, prefix_end};
 use crate::tree::{Records, Totals};
 use crate::view::View;
 
@@ -45,7 +45,8 @@ impl View {
 
     /// Returns up to `depth_max` levels of folders under `prefix`, starting after `after`, or at the first if `after`
     /// is empty. A folder that contains only one subfolder is reported as that subfolder; this also applies to
-    /// `prefix`. Stops after `folders_max` folders, or after examining `keys_max` keys that are in no deeper folder.
+    /// `prefix`. Stops after `folders_max` folders or a megabyte of names, or after examining `keys_max` keys that are
+    /// in no deeper folder.
     pub fn folders(
         &self,
         (prefix, delimiter): (&[u8], &[u8]),
@@ -74,7 +75,7 @@ impl View {
             }
             Cursor::End => None,
         };
-        let (mut examined, mut key) = (0, Vec::new());
+        let (mut examined, mut bytes, mut key) = (0, 0, Vec::new());
         while let Some(from) = start.take() {
             for entry in self.index.range(&from, key_end(end.as_ref())) {
                 let key = entry.key().assemble(&mut key);
@@ -82,8 +83,9 @@ impl View {
                 while path.lens.len() <= depth_max
                     && let Some(folder) = path.enter(key)
                 {
+                    bytes += folder.name.len();
                     found.folders.push(folder);
-                    if found.folders.len() == folders_max {
+                    if found.folders.len() == folders_max || bytes >= NAMES_BYTES_MAX {
                         found.rest = Some(path.name);
                         return found;
                     }
@@ -130,11 +132,16 @@ impl Path<'_> {
 
     /// Returns the name length of the innermost folder that contains all records with the prefix `key[..len]`.
     fn innermost(&self, key: &[u8], mut len: usize, all: Records) -> usize {
-        for _ in 0..CHAIN_MAX {
-            match self.below(key, len) {
-                Some(deeper) if self.view.records_of_prefix(&key[..deeper]) == all => len = deeper,
-                _ => break,
-            }
+        let has_all = |len: usize| self.view.records_of_prefix(&key[..len]) == all;
+        let Some(mut shared) = self.below(key, len).filter(|deeper| has_all(*deeper)) else { return len };
+        // A binary search for the common prefix keeps a long chain of folders cheap.
+        let mut beyond = key.len() + 1;
+        while shared + 1 < beyond {
+            let middle = shared.midpoint(beyond);
+            *if has_all(middle) { &mut shared } else { &mut beyond } = middle;
+        }
+        while let Some(deeper) = self.below(&key[..shared], len) {
+            len = deeper;
         }
         len
     }

@@ -1,6 +1,7 @@
 //! Decides how members bootstrap, join and replace themselves under `--initial-cluster-state=auto`.
 //!
-//! Every process describes itself in a [`Report`]. The shell collects these into a [`Survey`], and acts on the decision:
+//! Every process describes itself in a [`Report`]. The shell collects these into a [`Survey`], and acts on the
+//! decision:
 //!
 //! - An [`Applicant`] is a process without data. It asks the leader to admit it, or bootstraps with the others.
 //! - The leader turns each request into one membership change, and later promotes the learner.
@@ -23,7 +24,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub use self::admission::{JoinReply, Outcome, Policy};
+pub use self::admission::{JoinReply, Outcome, Policy, are_secure};
 pub use self::applicant::{Applicant, Joined, Plan, Step};
 pub use self::learners::is_automatic;
 pub use self::report::{Listed, Phase, Report, Silence, Survey};

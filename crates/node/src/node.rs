@@ -402,7 +402,7 @@ impl Node {
             self.advance(effects)?;
         }
         // Expire leases only after `complete_reads` has processed the confirmed renewals.
-        if self.expire_leases() {
+        if self.expire_leases(effects) {
             self.advance(effects)?;
         }
         // This skips leases with an unapplied revocation, including those that the last `advance` appended. It also
@@ -520,8 +520,8 @@ impl Node {
         Ok(())
     }
 
-    /// Returns whether this member is superseded, or its log failed in a cluster with other voters. They see it as down,
-    /// and it cannot lead.
+    /// Returns whether this member is superseded, or its log failed in a cluster with other voters. They see it as
+    /// down, and it cannot lead.
     fn is_cut_off(&self) -> bool {
         self.mode == Mode::Superseded || self.mode == Mode::Failed && !self.group.is_sole_voter()
     }

@@ -1,5 +1,7 @@
 //! Defines what a step reports for the metrics and the server log.
 
+use cetera_proto::services::MethodId;
+
 /// A count of applied requests with the same operation and outcome.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Applied {
@@ -31,6 +33,16 @@ pub struct Tally {
     pub handover: Option<u64>,
     /// Set when this member fell behind the leader (true) or caught up again (false).
     pub behind: Option<bool>,
+    /// The changes that this leader has proposed without a client.
+    pub initiatives: Vec<Initiative>,
+}
+
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum Initiative {
+    /// Revokes the expired lease with this ID.
+    Expire(i64),
+    /// Changes the membership as the RPC `method` would.
+    Member { method: MethodId, id: u64, name: String, peer_urls: Vec<String> },
 }
 
 impl Tally {

@@ -159,6 +159,7 @@ pub(crate) fn start_with(
             is_auto: config.is_auto(),
             token: Policy::hash_token(&config.initial_cluster_token),
             verifies_peers: config.verifies_peers(),
+            verifies_clients: config.verifies_clients(),
             max_learners: config.max_learners,
         },
         backlog_bytes: crate::memory::backlog_bytes(config.memory_limit),

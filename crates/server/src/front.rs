@@ -15,6 +15,7 @@
 //! - Large responses do not block small ones. A call hands its connection at most 256 KiB at a time ([`call`]), a
 //!   connection sends about 1 MiB per turn ([`buffered`]), and the kernel holds at most 256 KiB unsent ([`listen`]).
 //! - A connection that holds too much memory is throttled, rejected or closed before any other is ([`ledger`]).
+//! - A request is decoded only if its connection has room for the result ([`Frontend::receive`]).
 //! - A write that may have been proposed never ends in a way that tells its client to resend it: with
 //!   `DeadlineExceeded`, `Canceled`, or a reset of its stream ([`cetera_services::deadline`]).
 //! - The services know nothing about HTTP, HTTP/2 streams or the runtime.
@@ -39,15 +40,15 @@ use std::task::{Context, Waker};
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
-use cetera_json_api::hide_mistyped_fields;
+use cetera_json_api::inspect_request;
 pub(crate) use cetera_net::grpc as message;
 use cetera_proto::services::Kind;
 use cetera_services::budget::Budget;
 use cetera_services::status::{Code, other};
 pub use cetera_services::test_frontend as memory;
-use cetera_services::transport::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
+use cetera_services::transport::{CallId, CallMetadata, Inbound, Outbound, PeerIdentity, Services, Status};
 
-use self::call::{Call, Calls, Sent};
+use self::call::{Call, Calls, Sent, decoded_bytes, metadata_bytes};
 use self::ledger::{Account, AccountCharge, Ledger};
 pub use self::message::{Assembler, percent_encode, timeout_ms};
 use self::message::{PREFIX_BYTES, prefix};
@@ -59,6 +60,8 @@ const COPY_BYTES_MAX: usize = 4 << 10;
 const ARENA_BYTES: usize = 64 << 10;
 /// Interval at which blocked calls recount their unread request bytes.
 const SWEEP_MS: u64 = 1_000;
+/// Tiny messages cost far more in the queue than on the wire, so their number is limited.
+const BACKLOG_MESSAGES: usize = 8 << 10;
 
 /// The calls and queues of one frontend thread, shared by its tasks.
 pub(crate) struct Frontend {
@@ -143,38 +146,53 @@ impl Frontend {
     pub(crate) fn open(&self, mut call: Call, metadata: CallMetadata, message: Option<Bytes>) -> CallId {
         let inner = &mut *self.inner.borrow_mut();
         let method = call.method;
-        let message = message.map(|body| hide_mistyped_fields(method, body));
         self.counters.started(method);
         call.started_at = Some(*inner.now.get_or_insert_with(Instant::now));
         call.record = self.observer.begin(method, &metadata);
-        if let (Some(record), Some(body)) = (&mut call.record, &message) {
-            self.observer.request(method, record, body);
-        }
-        if let Some(body) = &message {
-            call.received(body.len());
-        }
+        call.keep(metadata_bytes(&metadata));
         inner.earliest_deadline_ms = inner.earliest_deadline_ms.min(call.deadline_ms);
         let call = inner.calls.insert(call);
         inner.push(Inbound::Open { call, method, metadata });
         if let Some(body) = message {
-            self.counters.received(method, body.len());
-            inner.queue.push(Inbound::Message { call, body });
+            self.receive(inner, call, body);
             inner.queue.push(Inbound::HalfClose { call });
         }
         call
     }
 
-    pub(crate) fn message(&self, call: CallId, mut body: Bytes) {
-        let inner = &mut *self.inner.borrow_mut();
-        if let Some(open) = inner.calls.get(call) {
-            body = hide_mistyped_fields(open.method, body);
-            self.counters.received(open.method, body.len());
-            inner.queue_charges.extend(open.received(body.len()));
-            if let Some(record) = &mut open.record {
-                self.observer.request(open.method, record, &body);
-            }
+    pub(crate) fn message(&self, call: CallId, body: Bytes) {
+        self.receive(&mut self.inner.borrow_mut(), call, body);
+    }
+
+    /// Passes a request message to the services. Every request takes this path, which charges and records it.
+    fn receive(&self, inner: &mut Inner, call: CallId, body: Bytes) {
+        let Some(open) = inner.calls.get(call) else { return };
+        let method = open.method;
+        self.counters.received(method, body.len());
+        if open.has_request() {
+            return;
         }
-        inner.push(Inbound::Message { call, body });
+        let (body, elements) = inspect_request(method, body);
+        let decoded = Some(decoded_bytes(method, body.len(), elements)).filter(|bytes| open.affords(*bytes));
+        inner.queue_charges.extend(open.received(body.len(), decoded.unwrap_or(0)));
+        if let Some(record) = &mut open.record {
+            let kept = self.observer.request(method, record, &body, decoded.is_some());
+            open.keep(kept);
+        }
+        inner.push(match decoded {
+            Some(_) => Inbound::Message { call, body },
+            None => Inbound::Unaffordable { call, body },
+        });
+    }
+
+    /// Returns whether so many messages wait for the services that streams should hold back further ones.
+    pub(crate) fn is_backlogged(&self) -> bool {
+        self.inner.borrow().queue.len() > BACKLOG_MESSAGES
+    }
+
+    /// Logs an HTTP request that was denied before it became a call.
+    pub(crate) fn denied(&self, peer: Option<Arc<PeerIdentity>>, path: &str, reason: &str) {
+        self.observer.denied(peer, path, reason);
     }
 
     pub(crate) fn half_close(&self, call: CallId) {
@@ -335,9 +353,9 @@ impl Frontend {
             match outbound {
                 Outbound::Message { slices, .. } => {
                     if self.observer.inspects_responses()
-                        && let Some(record) = inner.calls.get(call).and_then(|open| open.record.as_mut())
+                        && let Some(Call { method, record: Some(record), .. }) = inner.calls.get(call)
                     {
-                        record.on_response(&slices);
+                        record.on_response(method, &slices);
                     }
                     gathered.messages += 1;
                     gathered.bytes += inner.gather(slices, &mut gathered.pieces);
@@ -361,6 +379,11 @@ impl Frontend {
                         && let Some(record) = &open.record
                     {
                         self.observer.on_watch_rejected(open.method, record, (key, range_end), &status);
+                    }
+                }
+                Outbound::Identified { user, .. } => {
+                    if let Some(record) = inner.calls.get(call).and_then(|open| open.record.as_mut()) {
+                        record.identify(user);
                     }
                 }
                 Outbound::Finish { status, .. } => {
@@ -449,7 +472,10 @@ impl Inner {
             let status = frontend.memory.exhausted();
             frontend.handled(open, &status, Instant::now());
             open.abort(status);
-            // The services have already ended the call.
+            // The services have already ended a unary call.
+            if open.method.kind != Kind::Unary {
+                self.push(Inbound::Cancel { call });
+            }
             self.calls.remove(call);
             return;
         }
@@ -464,7 +490,7 @@ impl Inner {
         let body = data.slice(if is_first { PREFIX_BYTES } else { 0 }..);
         frontend.counters.sent(open.method, usize::from(is_last), body.len());
         if let Some(record) = open.record.as_mut().filter(|_| is_first) {
-            record.on_response(&[body]);
+            record.on_response(open.method, &[body]);
         }
         if is_first && open.method.kind == Kind::Unary {
             // The request has been executed, whether or not the client reads the response.

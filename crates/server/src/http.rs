@@ -102,7 +102,9 @@ impl HttpService for Endpoints {
         // The host list prevents DNS rebinding. TLS does not need it, because the certificate would not match.
         let client_info = request.extensions().get::<ClientInfo>();
         let is_secure = client_info.is_some_and(|client_info| client_info.is_secure);
+        let deny = |reason| frontend.denied(client_info.map(|it| Arc::clone(&it.peer)), request.uri().path(), reason);
         if !is_secure && !self.access.allows_host(&host) {
+            deny("the host is not in --host-whitelist");
             let page = Page::text(StatusCode::MISDIRECTED_REQUEST, misdirected(&host));
             return Box::pin(std::future::ready(page.respond()));
         }
@@ -116,6 +118,7 @@ impl HttpService for Endpoints {
             && !common_name::uses_password(&request)
             && self.is_auth_enabled()
         {
+            deny(gateway::COMMON_NAME_ERROR.trim_end());
             let page = Page::text(StatusCode::BAD_REQUEST, gateway::COMMON_NAME_ERROR);
             return Box::pin(std::future::ready(page.respond()));
         }
@@ -126,12 +129,16 @@ impl HttpService for Endpoints {
         let future: HttpFuture = if request.method() == Method::OPTIONS {
             Box::pin(std::future::ready(Response::new(full(Bytes::new()))))
         } else if is_forbidden && (route.is_some() || self.gateway && websocket::is_upgrade(&request)) {
+            deny(FORBIDDEN_ORIGIN.trim_end());
             Box::pin(std::future::ready(forbidden_origin()))
         } else if self.gateway && websocket::is_upgrade(&request) {
             // Browsers do not apply CORS to WebSockets, so the server enforces the origin list.
             let response = match is_trusted || origin.is_some() {
                 true => websocket::respond(frontend, request, is_trusted),
-                false => forbidden_origin(),
+                false => {
+                    deny(FORBIDDEN_ORIGIN.trim_end());
+                    forbidden_origin()
+                }
             };
             Box::pin(std::future::ready(response))
         } else if let Some(route) = route {
@@ -157,8 +164,10 @@ fn host(request: &Request<RequestBody>) -> Cow<'_, str> {
     }
 }
 
+const FORBIDDEN_ORIGIN: &str = "this origin is not allowed; add it to --cors\n";
+
 fn forbidden_origin() -> Response<Body> {
-    Page::text(StatusCode::FORBIDDEN, "this origin is not allowed; add it to --cors\n").respond()
+    Page::text(StatusCode::FORBIDDEN, FORBIDDEN_ORIGIN).respond()
 }
 
 /// H-11.

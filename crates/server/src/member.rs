@@ -17,6 +17,7 @@ use cetera_config::Config;
 use cetera_log as log;
 use cetera_net::supervisor::Supervisor;
 use cetera_node::auto::Phase;
+use cetera_proto::services::MethodId;
 use cetera_storage::datadir;
 use cetera_storage::vfs::{Loss, RealVfs, Vfs};
 
@@ -32,7 +33,7 @@ use crate::memory;
 use crate::migration;
 use crate::overview::{Overview, Source};
 use crate::peer::{Peers, PeersHandle};
-use crate::requests::audit::AuditLog;
+use crate::requests::audit::{AuditLog, Line};
 use crate::shutdown;
 use crate::versions;
 
@@ -129,6 +130,13 @@ impl Member {
         } else {
             (bootstrap::start(&config, machine, handle.clone())?, None)
         };
+        if let Some(audit) = &audit {
+            running.handle.audit_log().get_or_init(|| Arc::clone(audit));
+        }
+        if config.force_new_cluster {
+            let kept = vec![("kept_member", format!("{:x}", running.handle.published().member_id))];
+            running.handle.audit(|| Line::of_member("force-new-cluster", MethodId::MemberRemove, kept));
+        }
         overview.set(Source::Node(running.handle.clone()));
         let settings = parts::settings(&config, &running);
         let mut member = Member {
@@ -161,14 +169,13 @@ impl Member {
         let peers =
             parts::start_peers(&member.config, &member.running, Arc::clone(&settings), handle, peer_listeners, tls);
         member.peers = Some(peers?);
-        let (audit, overview) = (member.audit.clone(), Arc::clone(&member.overview));
+        let overview = Arc::clone(&member.overview);
         let frontends = parts::start_frontends(
             &member.config,
             &member.running,
             settings,
             metrics_listeners,
             machine.cores,
-            audit,
             overview,
         );
         member.frontends = Some(frontends?);

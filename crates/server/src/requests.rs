@@ -2,11 +2,12 @@
 //!
 //! The frontend records each client call when it starts and reports it when it completes, whichever protocol it uses.
 //! A unary call with a large response is reported when the response starts.
-//! The audit log resolves the user at the start, because a call may invalidate its own token.
+//! The audit log takes the user that the services have identified, because a call may invalidate its own token.
 //!
 //! # Invariants
 //!
 //! - Logs contain keys and names, but never values or passwords.
+//! - A rejected request has a line of bounded size, so that it cannot displace those of changes.
 //! - No call waits for the audit log.
 
 pub(crate) mod audit;
@@ -16,7 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cetera_proto::services::{Method, MethodId};
+use cetera_proto::services::{Method, MethodId, ServiceId};
+use cetera_services::status::{Code, is_denial};
 use cetera_services::summary::{self, RequestSummary};
 use cetera_services::transport::{CallMetadata, PeerIdentity, Status};
 use prost::encoding::decode_varint;
@@ -26,6 +28,8 @@ use self::slow::Slow;
 
 /// Requests up to this length are copied whole, which is cheaper than trimming them. Most are never logged.
 const UNTRIMMED_BYTES_MAX: usize = 8 << 10;
+/// The operations that the logs list for a rejected transaction.
+const ABRIDGED_KEYS: usize = 32;
 
 /// Resolves a token or a certificate's common name to a user. Returns `None` if there is none or auth is disabled.
 pub(crate) type UserLookup = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<Arc<str>>>;
@@ -33,16 +37,18 @@ pub(crate) type UserLookup = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<A
 /// The request logs of one frontend thread. The default logs nothing.
 pub(crate) struct RequestObserver {
     pub(crate) users: UserLookup,
+    pub(crate) is_user: Box<dyn Fn(&str) -> bool>,
     pub(crate) slow: Option<Slow>,
     pub(crate) audit: Option<Arc<AuditLog>>,
 }
 
 impl Default for RequestObserver {
     fn default() -> Self {
-        RequestObserver { users: Box::new(|_, _| None), slow: None, audit: None }
+        RequestObserver { users: Box::new(|_, _| None), is_user: Box::new(|_| false), slow: None, audit: None }
     }
 }
 
+#[derive(Default)]
 pub(crate) struct RequestRecord {
     peer: Option<Arc<PeerIdentity>>,
     /// Set only if the audit log is enabled.
@@ -50,16 +56,30 @@ pub(crate) struct RequestRecord {
     token: Option<Bytes>,
     /// The request, once it has arrived. A long one is trimmed by [`summary::trim_request`].
     request: Option<Box<[u8]>>,
+    /// False if the request was refused for lack of memory.
+    may_run: bool,
+    /// The keys and IDs that the server has chosen.
+    chosen: RequestSummary,
     /// From the response header.
     revision: i64,
     succeeded: bool,
 }
 
 impl RequestRecord {
-    fn summary(&mut self, method: &Method) -> RequestSummary {
+    /// Returns the summary of the request and its response. Unless it must be `complete`, its size is bounded.
+    fn summary(&mut self, method: &Method, is_complete: bool) -> RequestSummary {
         let Some(request) = self.request.take() else { return RequestSummary::default() };
-        // The summary's keys keep their buffer alive while an audit line is queued, so drop the values first.
-        summary::summarize(method, summary::trim_request(method, &request.into()).into())
+        let keys_max = if is_complete { usize::MAX } else { ABRIDGED_KEYS };
+        let mut summary = summary::summarize_within(method, request.into(), keys_max);
+        summary.merge(std::mem::take(&mut self.chosen));
+        if !is_complete {
+            summary.abridge();
+        }
+        summary
+    }
+
+    pub(crate) fn identify(&mut self, user: Arc<str>) {
+        self.user = Some(user);
     }
 
     fn address(&self) -> &str {
@@ -76,7 +96,7 @@ impl RequestObserver {
         }
         let (peer, token) = (metadata.peer.clone(), metadata.token.clone());
         let user = self.audit.as_ref().and_then(|_| self.user(&peer, &token));
-        Some(Box::new(RequestRecord { peer, user, token, request: None, revision: 0, succeeded: false }))
+        Some(Box::new(RequestRecord { peer, user, token, ..RequestRecord::default() }))
     }
 
     fn user(&self, peer: &Option<Arc<PeerIdentity>>, token: &Option<Bytes>) -> Option<Arc<str>> {
@@ -84,19 +104,28 @@ impl RequestObserver {
         (self.users)(token.as_deref(), common_name)
     }
 
-    pub(crate) fn request(&self, method: &'static Method, record: &mut RequestRecord, body: &Bytes) {
+    /// Records a request message. Returns how many bytes of it `record` keeps.
+    pub(crate) fn request(
+        &self,
+        method: &'static Method,
+        record: &mut RequestRecord,
+        body: &Bytes,
+        may_run: bool,
+    ) -> usize {
         if method.id == MethodId::Watch {
-            if let Some(audit) = self.audit.as_ref().filter(|audit| audit.logs_reads()) {
-                // Copy the body, so that a queued line does not keep the read buffer alive.
-                let summary = summary::summarize(method, Bytes::copy_from_slice(body));
+            if let Some(audit) = self.audit.as_ref().filter(|audit| may_run && audit.logs_reads()) {
+                let summary = summary::summarize(method, body.clone());
                 if !summary.keys.is_empty() {
-                    audit.add(Line::new(method, record, summary, None));
+                    audit.add(Line::of_call(method, record, summary, None));
                 }
             }
         } else if record.request.is_none() {
             let is_short = body.len() <= UNTRIMMED_BYTES_MAX;
             record.request = Some(if is_short { body[..].into() } else { summary::trim_request(method, body) });
+            record.may_run = may_run;
+            return record.request.as_ref().map_or(0, |request| request.len());
         }
+        0
     }
 
     /// Logs a rejected watcher. Its stream stays open.
@@ -104,13 +133,19 @@ impl RequestObserver {
         &self,
         method: &'static Method,
         record: &RequestRecord,
-        keys: (Bytes, Bytes),
+        (key, range_end): (Bytes, Bytes),
         status: &Status,
     ) {
         if let Some(audit) = &self.audit {
-            let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-            let summary = RequestSummary::default().keys("read", copy(&keys.0), copy(&keys.1));
-            audit.add(Line::new(method, record, summary, Some(status)));
+            let mut summary = RequestSummary::default().keys("read", key, range_end);
+            summary.abridge();
+            audit.add(Line::of_call(method, record, summary, Some(status)));
+        }
+    }
+
+    pub(crate) fn denied(&self, peer: Option<Arc<PeerIdentity>>, path: &str, reason: &str) {
+        if let Some(audit) = &self.audit {
+            audit.add(Line::of_page(peer, path, reason));
         }
     }
 
@@ -130,25 +165,39 @@ impl RequestObserver {
         if slow.is_none() && audit.is_none() {
             return;
         }
-        let summary = record.summary(method);
+        let may_have_run = record.may_run && may_have_run(status);
+        let mut summary = record.summary(method, audit.is_some() && may_have_run);
+        let is_failed_login = method.id == MethodId::Authenticate && status.code != 0;
+        if is_failed_login || !may_have_run && method.service_id == ServiceId::Auth && method.id != MethodId::UserAdd {
+            let names = summary.fields.iter_mut().filter(|(field, name)| *field == "name" && !(self.is_user)(name));
+            names.for_each(|(_, name)| summary::UNKNOWN_USER.clone_into(name));
+        }
+        record.user = record.user.take().or_else(|| self.user(&record.peer, &record.token));
         if let Some(slow) = slow {
-            let user = record.user.clone().or_else(|| self.user(&record.peer, &record.token));
-            slow.report(method, (record.address(), user.as_deref()), &summary, status, took);
+            slow.report(method, (record.address(), record.user.as_deref()), &summary, status, took);
         }
         if let Some(audit) = audit
             && (audit.logs_reads() || status.code != 0 || !(method.id == MethodId::Txn && summary.is_read_only()))
         {
-            audit.add(Line::new(method, &record, summary, Some(status)));
+            audit.add(Line::of_call(method, &record, summary, Some(status)));
         }
     }
 }
 
+/// Returns false if a call with this status has certainly changed nothing.
+fn may_have_run(status: &Status) -> bool {
+    use Code as C;
+    let rejections = [C::InvalidArgument, C::NotFound, C::FailedPrecondition, C::OutOfRange, C::Unimplemented];
+    !is_denial(status) && !rejections.contains(&C::from_number(status.code))
+}
+
 impl RequestRecord {
-    /// Extracts the revision and a transaction's `succeeded` flag from the first response.
-    pub(crate) fn on_response(&mut self, slices: &[Bytes]) {
+    /// Extracts the revision, a transaction's `succeeded` flag and the server's choices from the first response.
+    pub(crate) fn on_response(&mut self, method: &Method, slices: &[Bytes]) {
         if self.revision != 0 {
             return;
         }
+        self.chosen = summary::summarize_response(method, slices);
         let mut start = [0; 64];
         let mut len = 0;
         for byte in slices.iter().flatten().take(start.len()) {

@@ -92,6 +92,10 @@ pub trait NodeAccess {
         self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
     }
 
+    /// Returns whether the frontend keeps an audit log, and so needs to know the user of each call.
+    fn is_audited(&self) -> bool {
+        false
+    }
     fn count(&self, _counts: &Counts) {}
     /// Returns the sampling interval in seconds and this member's samples for the last hour, oldest first.
     fn last_hour_samples(&self) -> (i64, Vec<Sample>) {

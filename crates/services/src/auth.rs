@@ -29,6 +29,7 @@ use crate::log::{Level, LogLine};
 use crate::logins::passwords::PASSWORD_BYTES_MAX;
 use crate::service::{CallResult, Service};
 use crate::status::{Code, Error, other, unimplemented};
+use crate::summary::UNKNOWN_USER;
 use crate::transport::{CallId, JobOutput, Status};
 
 pub(crate) struct Auth;
@@ -207,5 +208,7 @@ fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, AuthCall { call, body }: &
 
 fn log_rejected_login<N: NodeAccess>(cx: &Context<N>, user: &str, why: &str) {
     let line = LogLine::new(Level::Warning, "invalid authentication was requested");
+    // A name that no user has may be a password in the wrong place.
+    let user = if cx.published.auth.has_user(user) { user } else { UNKNOWN_USER };
     cx.node.log(&line.with("user", user).with("error", why));
 }

@@ -86,6 +86,14 @@ impl Budget {
         (used == 0 || used.saturating_add(bytes) <= self.allowance(category)).then(|| self.charge(category, bytes))
     }
 
+    /// Charges a response that was built in the background until it is dropped. Fails if there is no room for it.
+    pub(crate) fn hold(self: &Arc<Self>, category: Category, response: Bytes) -> Result<Bytes, Status> {
+        if response.len() <= limits::PART_BYTES_MIN {
+            return Ok(response);
+        }
+        Ok(self.try_charge(category, response.len()).ok_or_else(|| self.exhausted())?.attach(response))
+    }
+
     pub fn used(&self, category: Category) -> usize {
         self.used[category as usize].load(Relaxed)
     }
@@ -93,7 +101,16 @@ impl Budget {
     /// Returns how much a category may use in total, given what the rest of the process uses now.
     pub fn allowance(&self, category: Category) -> usize {
         let others = Category::ALL.into_iter().filter(|other| *other != category).map(|other| self.used(other));
-        others.fold(self.capacity(), usize::saturating_sub).clamp(limits::ALLOWANCE_BYTES_MIN, category.bytes_max())
+        let share = self.limit().filter(|_| category == Category::Requests).map(|it| it / limits::REQUESTS_DIVISOR);
+        let free = others.fold(self.capacity(), usize::saturating_sub).min(share.unwrap_or(usize::MAX));
+        free.clamp(limits::ALLOWANCE_BYTES_MIN, category.bytes_max())
+    }
+
+    /// Returns the most that one decoded request may take. A write is decoded again when it is applied, so that is half
+    /// of what all requests could have.
+    pub fn request_bytes_max(&self) -> usize {
+        let share = self.limit().map_or(usize::MAX, |limit| limit / limits::REQUESTS_DIVISOR);
+        (self.capacity().min(share) / 2).max(limits::ALLOWANCE_BYTES_MIN)
     }
 
     /// Returns whether a category has used more than half of its allowance.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cetera_node::event::{Rejection, Reply, Ticket};
-use cetera_proto::services::{Kind, Method, ServiceId};
+use cetera_proto::services::{Kind, Method, MethodId, ServiceId};
 use cetera_state::ApplyError;
 use cetera_state::auth::AuthError;
 
@@ -19,7 +19,7 @@ use crate::context::Context;
 use crate::context::internal::{FIRST_INTERNAL_CALL, Step};
 use crate::election::Election;
 use crate::health::Health;
-use crate::kv::Kv;
+use crate::kv::{self, Kv};
 use crate::lease::{self, Lease};
 use crate::lock::Lock;
 use crate::maintenance::Maintenance;
@@ -132,6 +132,7 @@ impl<N: NodeAccess> RpcServices<N> {
 
     fn begin_call(&mut self, call: Call) {
         let method = call.method;
+        self.cx.attribute(call.id, &call.caller);
         if method.kind == Kind::Bidi {
             with!(self, method.service_id, service => service.open(&mut self.cx, call));
         } else {
@@ -185,12 +186,34 @@ impl<N: NodeAccess> RpcServices<N> {
 
     fn request(&mut self, call: Call, body: Bytes) {
         let id = call.id;
-        let allowed = required_permission(call.method).map_or(Ok(()), |need| self.cx.check(&call.caller, need));
-        let progress = match allowed {
+        let progress = match self.authorize(&call) {
             Ok(()) => with!(self, call.method.service_id, service => service.request(&mut self.cx, call, body)),
             Err(error) => Err(error.into()),
         };
         if let Err(status) = progress {
+            self.cx.finish(id, status);
+        }
+    }
+
+    fn authorize(&self, call: &Call) -> Result<(), Error> {
+        required_permission(call.method).map_or(Ok(()), |need| self.cx.check(&call.caller, need))
+    }
+
+    /// Ends an RPC whose request cannot be decoded for lack of memory. An error that a retry would not cure comes
+    /// first.
+    fn refuse(&mut self, id: CallId, body: &Bytes) {
+        self.keep_opened();
+        let call = match self.cx.calls.get(&id) {
+            Some(State::Opened(call)) => Some(call.clone()),
+            Some(State::Held(_) | State::Stream(_)) => None,
+            Some(State::Waiting(_) | State::Proposing(..)) | None => return,
+        };
+        self.cancel(id);
+        let result = call.and_then(|call| match self.authorize(&call) {
+            Ok(()) => (call.method.id == MethodId::Txn).then(|| kv::screen(&mut self.cx, &call, body))?,
+            Err(error) => Some(Err(error.into())),
+        });
+        if let Err(status) = result.unwrap_or_else(|| Err(self.cx.memory.exhausted())) {
             self.cx.finish(id, status);
         }
     }
@@ -379,6 +402,7 @@ impl<N: NodeAccess> Services for RpcServices<N> {
                 Inbound::HalfClose { call } => self.half_close(call),
                 Inbound::Cancel { call } => self.cancel(call),
                 Inbound::Drained { call } => self.drained(call),
+                Inbound::Unaffordable { call, body } => self.refuse(call, &body),
             }
         }
         self.keep_opened();

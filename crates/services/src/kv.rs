@@ -2,6 +2,7 @@
 //! submodules.
 
 mod range;
+mod screen;
 mod txn;
 
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use cetera_proto::services::MethodId;
 use cetera_proto::wire::raft_request;
 use cetera_state::{Applied, ApplyError, quota, validate};
 
+pub(crate) use self::screen::screen;
 use crate::access::NodeAccess;
 use crate::caller::ClientId;
 use crate::calls::Call;
@@ -182,9 +184,8 @@ type Served = Result<Option<Box<Producer>>, Status>;
 /// Handles Put (KV-13 to KV-16, Q-1).
 fn put<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> CallResult {
     let request: PutRequest = decode(body.clone())?;
-    cx.check_disk()?;
-    if !cx.fits_quota(quota::put(&request)) {
-        return cx.over_quota(call);
+    if let Some(result) = cx.reject_growth(call, quota::put(&request)) {
+        return result;
     }
     validate::put(&request)?;
     cx.propose(call, raft_request::PUT, &body)

@@ -15,6 +15,7 @@ use cetera_state::quota;
 use prost::Message as _;
 
 use crate::access::NodeAccess;
+use crate::budget::Category;
 use crate::caller::{Caller, User};
 use crate::calls::wait::lease::Wait;
 use crate::calls::{Call, IdMap};
@@ -27,6 +28,10 @@ use crate::transport::{CallId, Outbound, Status};
 pub(crate) const RENEWAL_SLOTS: u64 = 1 << 63;
 /// Maximum number of renewals in flight per stream. The stream of a client that pipelines more is ended with an error.
 const RENEWALS_PER_STREAM_MAX: usize = 1 << 16;
+/// The memory that is charged for an open stream covers this many.
+const RENEWALS_PER_STREAM_MIN: usize = 8;
+/// The approximate memory of a renewal in flight.
+const RENEWAL_BYTES: usize = 256;
 
 pub(crate) struct Lease {
     streams: IdMap<KeepAlive>,
@@ -87,8 +92,9 @@ impl<N: NodeAccess> Service<N> for Lease {
             Ok(request) => request.id,
             Err(status) => return self.end(cx, call, status),
         };
+        let waiting_max = self.waiting_max(cx);
         let Some(stream) = self.streams.get_mut(&call) else { return };
-        if stream.waiting.len() >= RENEWALS_PER_STREAM_MAX {
+        if stream.waiting.len() >= waiting_max {
             return self.end(cx, call, Error::RequestTooManyRequests.into());
         }
         let slot = self.next_renewal;
@@ -142,6 +148,15 @@ pub(crate) fn resume<N: NodeAccess>(cx: &mut Context<N>, call: CallId, wait: Wai
 }
 
 impl Lease {
+    /// Returns how many renewals a stream may have in flight. Once they take much memory, each gets an equal share.
+    fn waiting_max<N: NodeAccess>(&self, cx: &Context<N>) -> usize {
+        let total = self.renewals.len();
+        if total < RENEWALS_PER_STREAM_MAX || total * RENEWAL_BYTES < cx.memory.allowance(Category::Requests) / 4 {
+            return RENEWALS_PER_STREAM_MAX;
+        }
+        (RENEWALS_PER_STREAM_MAX / self.streams.len().max(1)).max(RENEWALS_PER_STREAM_MIN)
+    }
+
     /// Handles the lessor's reply to a renewal or to its permission check.
     pub(crate) fn renewed<N: NodeAccess>(&mut self, cx: &mut Context<N>, slot: u64, reply: Reply) {
         let Some((call, number)) = self.renewals.remove(&CallId(slot)) else { return };
@@ -187,9 +202,8 @@ impl Lease {
 /// Handles LeaseGrant (L-1 to L-3). The ID and the TTL are fixed before the request is proposed.
 fn grant<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> CallResult {
     let mut request: LeaseGrantRequest = decode(body)?;
-    cx.check_disk()?;
-    if !cx.fits_quota(quota::LEASE_GRANT) {
-        return cx.over_quota(call);
+    if let Some(result) = cx.reject_growth(call, quota::LEASE_GRANT) {
+        return result;
     }
     if request.id == 0 {
         request.id = cx.settings.ids.next_lease_id();

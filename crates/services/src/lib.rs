@@ -40,6 +40,7 @@ mod membership;
 mod migration;
 mod permissions;
 mod propose;
+mod raw;
 mod responses;
 mod service;
 mod settings;

@@ -14,10 +14,18 @@ pub const ALLOWANCE_BYTES_MIN: usize = 4 << 20;
 pub const WATCHERS_BYTES_MIN: usize = 32 << 20;
 /// 1/`HEADROOM_DIVISOR` of the limit stays free, for growth between two measurements and for the page cache.
 pub const HEADROOM_DIVISOR: usize = 5;
+/// Requests get at most 1/`REQUESTS_DIVISOR` of the limit. They pass through several threads, and the allocator keeps
+/// what each of those has freed for a while.
+pub const REQUESTS_DIVISOR: usize = 2;
 /// Room beyond an allowance. The services do not use it, so that scans cannot crowd out point reads.
 pub const RESERVE_BYTES: usize = 8 << 20;
 /// A connection may always hold this much for each purpose, so that small requests work while memory is low.
 pub const CONNECTION_BYTES_MIN: usize = 64 << 10;
+
+/// The memory for one element of a list in a request, from decoding it through building its response.
+pub const ELEMENT_BYTES: usize = 1 << 10;
+/// The copies of its request that a lock or an election needs for its keys and transactions.
+pub const RECIPE_COPIES: usize = 14;
 
 /// The largest response that is encoded at once while memory is low.
 pub const LOW_INLINE_BYTES_MAX: u64 = 16 << 10;
@@ -32,7 +40,8 @@ pub const PART_BYTES_MIN: usize = 16 << 10;
 pub const STREAM_OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The hub's threshold while memory is low. One healthy stream can have this much in flight.
 pub const LOW_WATCH_OUTPUT_BYTES_MAX: usize = 2 << 20;
-/// A thread's requests that are left unread because their clients are not reading responses.
+/// A thread's requests that are left unread because their clients are not reading responses. A memory limit may
+/// lower it.
 pub const UNREAD_BYTES_MAX: usize = 64 << 20;
 /// An HTTP/2 connection gets no new pages while this much waits for its client. HTTP/1.1 has one response in flight.
 /// A burst of requests passes this check before any has a response, so the budget is what bounds large reads.

@@ -16,6 +16,7 @@ use crate::access::NodeAccess;
 use crate::caller::{Caller, User};
 use crate::context::Context;
 use crate::status::Error;
+use crate::transport::{CallId, Outbound};
 
 /// Returns the permission to check before the request is decoded, or `None` if there is none at this
 /// stage. Permissions that depend on the request, mainly on its keys, are checked when it is served or applied.
@@ -85,6 +86,17 @@ impl<N: NodeAccess> Context<N> {
         })
     }
 
+    /// Tells the audit log who makes a call. The frontend may have looked before this member knew the token.
+    pub(crate) fn attribute(&mut self, call: CallId, caller: &Caller) {
+        if self.node.is_audited()
+            && self.published.auth.is_enabled()
+            && let Ok(User { name: user, .. }) = self.identify(caller)
+            && !user.is_empty()
+        {
+            self.out.push(Outbound::Identified { call, user });
+        }
+    }
+
     /// Binds a caller to the user of its token, if that token can access keys now. The caller then has the user's
     /// current permissions until the password changes or the user is deleted, even after the token has expired or its
     /// auth revision has become old.
@@ -144,8 +156,8 @@ impl<N: NodeAccess> Context<N> {
         tokens::assigned_at(token).is_some_and(|index| is_unapplied(index) || may_be_revoked)
     }
 
-    /// Returns whether `method` grants root privileges whatever the auth revision of the token, and no later step of the
-    /// RPC would notice a password change that this member has yet to apply.
+    /// Returns whether `method` grants root privileges whatever the auth revision of the token, and no later step of
+    /// the RPC would notice a password change that this member has yet to apply.
     fn needs_current_password(&self, method: &Method) -> bool {
         match method.id {
             // These must work without a quorum. They then reveal only a state in which the token is valid.

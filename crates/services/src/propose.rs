@@ -51,6 +51,7 @@ impl<N: NodeAccess> Context<N> {
         error: AuthError,
     ) -> CallResult {
         let RetryState { caller, field, message, retries_left } = retry;
+        self.attribute(call, &caller);
         let user = if self.published.auth.is_enabled() { Some(self.identify(&caller)?) } else { None };
         // An anonymous caller would fail again, and so would a signed token whose auth revision is old.
         let is_old = error == AuthError::AuthOldRevision;
@@ -113,19 +114,22 @@ impl<N: NodeAccess> Context<N> {
         out.split().freeze()
     }
 
-    /// Rejects requests that grow the store while free disk space is below the reserve. No alarm is raised: deletions,
-    /// compactions and revocations still succeed, and writes resume automatically once there is space.
-    pub(crate) fn check_disk(&self) -> Result<(), Error> {
-        if self.node.disk_low() { Err(Error::NoSpace) } else { Ok(()) }
-    }
-
-    /// Returns whether a write of this cost fits the quota.
-    pub(crate) fn fits_quota(&self, cost: u64) -> bool {
-        self.settings.quota_bytes.is_none_or(|quota| self.published.db_bytes + cost < quota)
+    /// Rejects a request that would grow the store by `cost`, if that does not fit the quota or free disk space
+    /// is below the reserve. The disk raises no alarm: deletions, compactions and revocations still succeed, and writes
+    /// resume automatically once there is space. Returns `None` if the request may proceed.
+    pub(crate) fn reject_growth(&mut self, call: &Call, cost: u64) -> Option<CallResult> {
+        if cost == 0 {
+            return None;
+        }
+        if self.node.disk_low() {
+            return Some(Err(Error::NoSpace.into()));
+        }
+        let fits = self.settings.quota_bytes.is_none_or(|quota| self.published.db_bytes + cost < quota);
+        (!fits).then(|| self.over_quota(call))
     }
 
     /// Rejects a write that exceeds the quota, after the NOSPACE alarm has been recorded in the log.
-    pub(crate) fn over_quota(&mut self, call: &Call) -> CallResult {
+    fn over_quota(&mut self, call: &Call) -> CallResult {
         let member_id = self.published.member_id;
         let alarm = AlarmType::Nospace as i32;
         if self.published.alarms.iter().any(|active| active.member_id == member_id && active.alarm == alarm) {

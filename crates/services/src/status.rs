@@ -199,6 +199,10 @@ pub fn unimplemented(method: &cetera_proto::services::Method) -> Status {
 
 /// Returns grpc-go's status for a malformed request of a unary RPC.
 pub fn malformed(_: &prost::DecodeError) -> Status {
+    malformed_request()
+}
+
+pub(crate) fn malformed_request() -> Status {
     other(Code::Internal, "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data".to_owned())
 }
 
@@ -206,6 +210,15 @@ pub fn malformed(_: &prost::DecodeError) -> Status {
 pub fn malformed_of_stream(_: &prost::DecodeError) -> Status {
     let text = "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
     other(Code::Internal, text)
+}
+
+/// Returns whether a call failed for lack of a valid login or a permission. The text decides, because several of these
+/// errors have general codes, and locks and elections report all of them as `Unknown`.
+pub fn is_denial(status: &Status) -> bool {
+    use Error as E;
+    let denials = [E::PermissionDenied, E::InvalidAuthToken, E::UserEmpty, E::UserNotFound, E::AuthOldRevision];
+    [Code::PermissionDenied, Code::Unauthenticated].iter().any(|code| *code as u32 == status.code)
+        || denials.iter().any(|error| error.row().1 == status.message)
 }
 
 const TOO_LONG: &str = "grpc: trying to send message larger than max";

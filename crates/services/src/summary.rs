@@ -3,15 +3,22 @@
 //! Invariant: a summary contains keys, names and IDs, but never a value or a password.
 
 use bytes::Bytes;
+use cetera_formats::redact_value;
 use cetera_proto::authpb::permission::Type as PermissionType;
 use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
 use cetera_proto::etcdserverpb::downgrade_request::DowngradeAction;
 use cetera_proto::etcdserverpb::request_op::Request as Op;
-use cetera_proto::etcdserverpb::{self as pb, AlarmType, RequestOp, TxnRequest};
+use cetera_proto::etcdserverpb::{self as pb, AlarmType, RequestOp};
 use cetera_proto::services::{Method, MethodId};
 use cetera_proto::{ceterapb, v3electionpb, v3lockpb};
 use prost::{DecodeError, Message};
 
+use crate::raw::{self, RawTxn};
+
+/// Stands for a name that no user has, which may be a password in the wrong place.
+pub const UNKNOWN_USER: &str = "<unknown user>";
+/// The length of a key or a name in an abridged summary.
+const ABRIDGED_BYTES: usize = 512;
 /// Requests up to this length are retained unmodified.
 const SHORT_BYTES: usize = 256;
 
@@ -25,6 +32,8 @@ pub struct KeyOp {
     pub range_end: Bytes,
     /// In a transaction, whether the operation is in the success branch or the failure branch.
     pub if_succeeded: Option<bool>,
+    /// The lease that a put attaches its key to, or 0.
+    pub lease: i64,
 }
 
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -33,6 +42,10 @@ pub struct RequestSummary {
     pub keys: Vec<KeyOp>,
     /// Other identifying fields, as name-value pairs.
     pub fields: Vec<(&'static str, String)>,
+    /// The number of operations after those in `keys`.
+    pub omitted_keys: usize,
+    /// Whether a key or a field was shortened.
+    pub is_abridged: bool,
 }
 
 impl RequestSummary {
@@ -42,7 +55,8 @@ impl RequestSummary {
     }
 
     pub fn keys(mut self, verb: &'static str, key: Bytes, range_end: Bytes) -> Self {
-        self.keys.push(KeyOp { verb, key, range_end, if_succeeded: None });
+        let (key, range_end) = (Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&range_end));
+        self.keys.push(KeyOp { verb, key, range_end, if_succeeded: None, lease: 0 });
         self
     }
 
@@ -56,22 +70,45 @@ impl RequestSummary {
         self.field(name, format_args!("{id:x}"))
     }
 
-    fn ops(&mut self, ops: Vec<RequestOp>, if_succeeded: bool) {
-        for op in ops.into_iter().filter_map(|op| op.request) {
-            let (verb, key, range_end) = match op {
-                Op::RequestRange(range) => ("read", range.key, range.range_end),
-                Op::RequestPut(put) => ("put", put.key, Bytes::new()),
-                Op::RequestDeleteRange(delete) => ("delete", delete.key, delete.range_end),
-                Op::RequestTxn(txn) => {
-                    // The summary does not record which branch of a nested transaction ran.
-                    self.ops(txn.success, if_succeeded);
-                    self.ops(txn.failure, if_succeeded);
-                    continue;
-                }
-            };
-            self.keys.push(KeyOp { verb, key, range_end, if_succeeded: Some(if_succeeded) });
+    fn leased(self, lease: i64) -> Self {
+        if lease == 0 { self } else { self.id("lease", lease as u64) }
+    }
+
+    /// Adds a put or an operation of a transaction. The summary does not record which branch of a nested one ran.
+    fn op(&mut self, op: &Op, if_succeeded: Option<bool>) {
+        let (verb, key, range_end, lease) = match op {
+            Op::RequestRange(range) => ("read", &range.key, &range.range_end[..], 0),
+            Op::RequestPut(put) => ("put", &put.key, &[][..], put.lease),
+            Op::RequestDeleteRange(delete) => ("delete", &delete.key, &delete.range_end[..], 0),
+            Op::RequestTxn(_) => return,
+        };
+        let (key, range_end) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(range_end));
+        self.keys.push(KeyOp { verb, key, range_end, if_succeeded, lease });
+    }
+
+    /// Adds the parts of `other` that this summary lacks.
+    pub fn merge(&mut self, mut other: RequestSummary) {
+        other.fields.retain(|(name, _)| self.fields.iter().all(|(own, _)| own != name));
+        self.keys.append(&mut other.keys);
+        self.fields.append(&mut other.fields);
+    }
+
+    /// Shortens all keys and names to a fixed length.
+    pub fn abridge(&mut self) {
+        for key in self.keys.iter_mut().flat_map(|it| [&mut it.key, &mut it.range_end]) {
+            if let Some(start) = key.get(..ABRIDGED_BYTES).filter(|start| start.len() < key.len()) {
+                (*key, self.is_abridged) = (Bytes::copy_from_slice(start), true);
+            }
+        }
+        for (_, text) in self.fields.iter_mut().filter(|(_, text)| text.len() > ABRIDGED_BYTES) {
+            (*text, self.is_abridged) = (abridged(text).to_owned(), true);
         }
     }
+}
+
+/// Returns the start of a text, as [`RequestSummary::abridge`] keeps it.
+pub fn abridged(text: &str) -> &str {
+    &text[..(0..=ABRIDGED_BYTES.min(text.len())).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0)]
 }
 
 /// Copies the part of a request that [`summarize`] needs. Values are stripped from long requests, and the copy does not
@@ -83,7 +120,7 @@ pub fn trim_request(method: &Method, body: &Bytes) -> Box<[u8]> {
     let pruned = match method.id {
         MethodId::Put => pb::PutRequest::decode(body.clone())
             .map(|put| pb::PutRequest { value: Bytes::new(), ..put }.encode_to_vec()),
-        MethodId::Txn => TxnRequest::decode(body.clone()).map(|txn| without_values(txn).encode_to_vec()),
+        MethodId::Txn => Ok(flatten(body.clone()).unwrap_or_default()),
         MethodId::Campaign => v3electionpb::CampaignRequest::decode(body.clone())
             .map(|campaign| v3electionpb::CampaignRequest { value: Bytes::new(), ..campaign }.encode_to_vec()),
         MethodId::Proclaim => v3electionpb::ProclaimRequest::decode(body.clone())
@@ -94,21 +131,69 @@ pub fn trim_request(method: &Method, body: &Bytes) -> Box<[u8]> {
     pruned.unwrap_or_default().into()
 }
 
-fn without_values(mut txn: TxnRequest) -> TxnRequest {
-    txn.compare.clear();
-    for op in txn.success.iter_mut().chain(&mut txn.failure) {
-        match &mut op.request {
-            Some(Op::RequestPut(put)) => put.value = Bytes::new(),
-            Some(Op::RequestTxn(txn)) => *txn = without_values(std::mem::take(txn)),
-            _ => {}
+/// Encodes the reads and writes of a transaction as one level, without their values.
+fn flatten(txn: Bytes) -> Option<Vec<u8>> {
+    let mut flat = Vec::new();
+    RawTxn::new(txn).leaves(&mut |is_success, mut op| {
+        if let Op::RequestPut(put) = &mut op {
+            put.value = Bytes::new();
         }
-    }
-    txn
+        prost::encoding::message::encode(if is_success { 2 } else { 3 }, &RequestOp { request: Some(op) }, &mut flat);
+    })?;
+    Some(flat)
 }
 
-/// Returns the summary of a request. The summary is empty if the request cannot be decoded.
+/// Returns the summary of a request, which does not keep `body` alive. It is empty if the request cannot be decoded.
 pub fn summarize(method: &Method, body: Bytes) -> RequestSummary {
-    read(method.id, body).unwrap_or_default()
+    summarize_within(method, body, usize::MAX)
+}
+
+/// Works like [`summarize`], but only counts the operations after the first `keys_max`.
+pub fn summarize_within(method: &Method, body: Bytes, keys_max: usize) -> RequestSummary {
+    if method.id != MethodId::Txn {
+        return read(method.id, body).unwrap_or_default();
+    }
+    let mut summary = RequestSummary::default();
+    let read = RawTxn::new(body).leaves(&mut |is_success, op| match summary.keys.len() < keys_max {
+        true => summary.op(&op, Some(is_success)),
+        false => summary.omitted_keys += 1,
+    });
+    read.map(|()| summary).unwrap_or_default()
+}
+
+/// Returns the keys and IDs that the server has chosen for a request.
+pub fn summarize_response(method: &Method, slices: &[Bytes]) -> RequestSummary {
+    let (summary, body) = (RequestSummary::default(), || Bytes::from(slices.concat()));
+    // The key of a lock or a candidate ends in its lease.
+    let queued = |summary: RequestSummary, key: Bytes| {
+        let lease = key.rsplit(|byte| *byte == b'/').next().and_then(|id| std::str::from_utf8(id).ok());
+        let lease = lease.and_then(|id| i64::from_str_radix(id, 16).ok());
+        summary.leased(lease.unwrap_or(0)).keys("put", key, Bytes::new())
+    };
+    let read = match method.id {
+        MethodId::LeaseGrant => pb::LeaseGrantResponse::decode(body()).map(|it| summary.leased(it.id)),
+        MethodId::MemberAdd => {
+            pb::MemberAddResponse::decode(body()).map(|it| summary.id("member", it.member.unwrap_or_default().id))
+        }
+        MethodId::Lock => v3lockpb::LockResponse::decode(body()).map(|it| queued(summary, it.key)),
+        MethodId::Campaign => {
+            v3electionpb::CampaignResponse::decode(body()).map(|it| queued(summary, it.leader.unwrap_or_default().key))
+        }
+        _ => Ok(summary),
+    };
+    read.unwrap_or_default()
+}
+
+/// Adds the URLs in field `number`, without their passwords.
+fn with_urls(summary: RequestSummary, body: Bytes, number: u32) -> RequestSummary {
+    let mut urls = String::new();
+    raw::fields(body, |field, url| {
+        if field == number {
+            urls.extend([",", &redact_value(&String::from_utf8_lossy(&url))]);
+        }
+        Some(())
+    });
+    summary.field("peer_urls", urls.get(1..).unwrap_or_default())
 }
 
 fn read(method: MethodId, body: Bytes) -> Result<RequestSummary, DecodeError> {
@@ -119,17 +204,14 @@ fn read(method: MethodId, body: Bytes) -> Result<RequestSummary, DecodeError> {
             let pb::RangeRequest { key, range_end, .. } = Message::decode(body)?;
             summary.keys("read", key, range_end)
         }
-        M::Put => summary.keys("put", pb::PutRequest::decode(body)?.key, Bytes::new()),
+        M::Put => {
+            let mut summary = summary;
+            summary.op(&Op::RequestPut(Message::decode(body)?), None);
+            summary
+        }
         M::DeleteRange => {
             let pb::DeleteRangeRequest { key, range_end, .. } = Message::decode(body)?;
             summary.keys("delete", key, range_end)
-        }
-        M::Txn => {
-            let txn = TxnRequest::decode(body)?;
-            let mut summary = summary;
-            summary.ops(txn.success, true);
-            summary.ops(txn.failure, false);
-            summary
         }
         M::Watch => match pb::WatchRequest::decode(body)?.request_union {
             Some(pb::watch_request::RequestUnion::CreateRequest(create)) => {
@@ -140,18 +222,15 @@ fn read(method: MethodId, body: Bytes) -> Result<RequestSummary, DecodeError> {
         M::Compact => summary.field("compacts", pb::CompactionRequest::decode(body)?.revision),
         M::LeaseGrant => {
             let pb::LeaseGrantRequest { ttl, id, .. } = Message::decode(body)?;
-            let summary = summary.field("ttl", ttl);
-            if id == 0 { summary } else { summary.id("lease", id as u64) }
+            summary.field("ttl", ttl).leased(id)
         }
         M::LeaseRevoke => summary.id("lease", pb::LeaseRevokeRequest::decode(body)?.id as u64),
         M::LeaseTimeToLive => summary.id("lease", pb::LeaseTimeToLiveRequest::decode(body)?.id as u64),
-        M::MemberAdd => summary.field("peer_urls", pb::MemberAddRequest::decode(body)?.peer_urls.join(",")),
+        M::MemberAdd => with_urls(summary, body, 1),
         M::MemberRemove => summary.id("member", pb::MemberRemoveRequest::decode(body)?.id),
         M::MemberPromote => summary.id("member", pb::MemberPromoteRequest::decode(body)?.id),
-        M::MemberUpdate => {
-            let pb::MemberUpdateRequest { id, peer_urls } = Message::decode(body)?;
-            summary.id("member", id).field("peer_urls", peer_urls.join(","))
-        }
+        // The ID has the same field as in a removal, which skips the list.
+        M::MemberUpdate => with_urls(summary.id("member", pb::MemberRemoveRequest::decode(body.clone())?.id), body, 2),
         M::MoveLeader => summary.id("member", pb::MoveLeaderRequest::decode(body)?.target_id),
         M::Alarm => {
             let pb::AlarmRequest { action, member_id, alarm } = Message::decode(body)?;
@@ -164,9 +243,15 @@ fn read(method: MethodId, body: Bytes) -> Result<RequestSummary, DecodeError> {
             let action = DowngradeAction::try_from(action).map_or("", |action| action.as_str_name());
             summary.field("action", action).field("version", version)
         }
-        M::Lock => with_name(summary, v3lockpb::LockRequest::decode(body)?.name),
+        M::Lock => {
+            let v3lockpb::LockRequest { name, lease } = Message::decode(body)?;
+            with_name(summary, name).leased(lease)
+        }
         M::Unlock => summary.keys("delete", v3lockpb::UnlockRequest::decode(body)?.key, Bytes::new()),
-        M::Campaign => with_name(summary, v3electionpb::CampaignRequest::decode(body)?.name),
+        M::Campaign => {
+            let v3electionpb::CampaignRequest { name, lease, .. } = Message::decode(body)?;
+            with_name(summary, name).leased(lease)
+        }
         M::Leader | M::Observe => with_name(summary, v3electionpb::LeaderRequest::decode(body)?.name),
         M::Proclaim => with_leader(summary, v3electionpb::ProclaimRequest::decode(body)?.leader, "put"),
         M::Resign => with_leader(summary, v3electionpb::ResignRequest::decode(body)?.leader, "delete"),
@@ -186,7 +271,7 @@ fn with_name(summary: RequestSummary, name: Bytes) -> RequestSummary {
 
 fn with_leader(summary: RequestSummary, leader: Option<v3electionpb::LeaderKey>, verb: &'static str) -> RequestSummary {
     let leader = leader.unwrap_or_default();
-    with_name(summary, leader.name).keys(verb, leader.key, Bytes::new())
+    with_name(summary, leader.name).leased(leader.lease).keys(verb, leader.key, Bytes::new())
 }
 
 fn with_prefix(summary: RequestSummary, prefix: Bytes) -> RequestSummary {
@@ -228,6 +313,7 @@ fn summarize_auth(summary: RequestSummary, method: MethodId, body: Bytes) -> Res
 
 #[cfg(test)]
 mod tests {
+    use cetera_proto::etcdserverpb::TxnRequest;
     use cetera_proto::services::METHODS;
 
     use super::*;
@@ -257,8 +343,9 @@ mod tests {
                 key: Bytes::from(key),
                 range_end: Bytes::new(),
                 if_succeeded,
+                lease: 0,
             });
-            RequestSummary { keys: keys.collect(), fields: Vec::new() }
+            RequestSummary { keys: keys.collect(), ..RequestSummary::default() }
         };
         assert_eq!(summary_of(MethodId::Put, &put("a", &value)), keys(&[("put", "a", None)]));
         let inner = TxnRequest { failure: vec![op(Op::RequestPut(put("b", &value)))], ..Default::default() };

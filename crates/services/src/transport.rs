@@ -78,6 +78,11 @@ pub enum Inbound {
     Drained {
         call: CallId,
     },
+    /// Takes the place of a `Message` if there is no memory to decode it. The services must end the RPC.
+    Unaffordable {
+        call: CallId,
+        body: Bytes,
+    },
 }
 
 #[derive(Debug)]
@@ -121,6 +126,11 @@ pub enum Outbound {
         call: CallId,
         status: Status,
     },
+    /// Names the user of an RPC for the audit log.
+    Identified {
+        call: CallId,
+        user: Arc<str>,
+    },
 }
 
 impl Outbound {
@@ -130,6 +140,7 @@ impl Outbound {
             | Outbound::Messages { call, .. }
             | Outbound::Part { call, .. }
             | Outbound::Rejected { call, .. }
+            | Outbound::Identified { call, .. }
             | Outbound::Finish { call, .. }
             | Outbound::Refused { call, .. } => *call,
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cetera_mvcc::View;
 
 use crate::access::{NodeAccess, WorkKind};
+use crate::budget::Category;
 use crate::calls::wait::Wait;
 use crate::context::Context;
 use crate::service::CallResult;
@@ -25,12 +26,13 @@ impl<N: NodeAccess> Context<N> {
         let allowed = self.published.auth.is_enabled().then(|| self.published.view.clone());
         let awaited = Arc::new(());
         let still = Arc::downgrade(&awaited);
+        let memory = Arc::clone(&self.memory);
         let work = move |view: &View| {
             if still.strong_count() == 0 {
                 return Err(Error::Canceled.into());
             }
             let view = allowed.as_ref().unwrap_or(view);
-            Ok((view.revision(), vec![make(view)?]))
+            Ok((view.revision(), vec![memory.hold(Category::Responses, make(view)?)?]))
         };
         self.wait(call, Wait::Background { _awaited: Some(awaited) });
         self.node.run_job(kind, self.ticket(call), Box::new(work));

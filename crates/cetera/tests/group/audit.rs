@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
 use cetera_testbed::process::SIGTERM;
+use cetera_testbed::wait::eventually;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::cluster;
-use super::member::{Member, Place, ctl};
+use super::member::{Member, Place, ctl, until};
+use super::{cluster, leader};
 
 fn lines(path: &Path) -> Vec<Value> {
     let text = std::fs::read_to_string(path).expect("the member has ended, and the log with it");
@@ -110,6 +113,123 @@ fn the_audit_log_records_users_and_their_changes() {
         !told.iter().any(|line| line.contains("Range") && line.contains("OK") && line.contains("read")),
         "{told:?}"
     );
+}
+
+/// Waits for a line that contains all `texts`.
+#[track_caller]
+fn await_line(log: &Path, texts: &[&str]) -> Value {
+    eventually(&format!("a line with {texts:?}"), || {
+        let text = std::fs::read_to_string(log).expect("the log exists");
+        let line = text.lines().find(|line| texts.iter().all(|text| line.contains(text)));
+        line.and_then(|line| serde_json::from_str(line).ok()).ok_or(text)
+    })
+}
+
+fn enable_auth(place: &Place) {
+    for command in ["user add root:hidden", "user grant-role root root", "auth enable"] {
+        until(&place.client, &command.split(' ').collect::<Vec<_>>(), |_| true);
+    }
+}
+
+#[test]
+fn a_deletion_can_be_traced_through_its_lease() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
+    let member = place.start(&[&format!("--audit-log={}", log.display()), &cluster(&[&place])]);
+    member.await_serving();
+    let granted = post(&place.client, "/v3/lease/grant", "", &json!({"TTL": 3600}));
+    post(&place.client, "/v3/kv/put", "", &json!({"key": base64("leased"), "lease": granted["ID"]}));
+    let lease = format!("{:x}", granted["ID"].as_str().and_then(|id| id.parse::<i64>().ok()).expect("an ID"));
+    assert_eq!(await_line(&log, &["LeaseGrant"])["lease"], lease);
+    assert_eq!(await_line(&log, &["KV/Put"])["keys"], json!([{"put": "leased", "lease": lease}]));
+
+    post(&place.client, "/v3/lock/lock", "", &json!({"name": base64("job")}));
+    let lock = await_line(&log, &["Lock/Lock"]);
+    assert_eq!(lock["keys"][0]["put"], format!("job/{}", lock["lease"].as_str().expect("a lease")));
+
+    post(&place.client, "/v3/lease/grant", "", &json!({"ID": 255, "TTL": 1}));
+    assert_eq!(await_line(&log, &["lease-expiry"])["lease"], "ff");
+}
+
+#[test]
+fn the_logs_are_private_and_show_no_password_in_a_name() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
+    let (flag, server_log) = (format!("--audit-log={}", log.display()), dir.path().join("server.log"));
+    let outputs = format!("--log-outputs=stderr,{}", server_log.display());
+    let rotation = r#"--log-rotation-config-json={"maxsize":1,"compress":true}"#;
+    let flags = [&flag, &cluster(&[&place]), &outputs, rotation, "--enable-log-rotation", "--bcrypt-cost=4"];
+    // A collector's group keeps its access.
+    std::fs::write(&log, "").expect("a file");
+    std::fs::set_permissions(&log, std::fs::Permissions::from_mode(0o644)).expect("a mode");
+    let member = place.start(&flags);
+    member.await_serving();
+    for _ in 0..3 {
+        post(&place.client, "/v3/kv/put", "", &json!({"key": base64(&"k".repeat(600 << 10))}));
+    }
+    enable_auth(&place);
+    post(&place.client, "/v3/auth/authenticate", "", &json!({"name": "root:hidden", "password": "other"}));
+    assert_eq!(await_line(&log, &["Authenticate"])["name"], "<unknown user>");
+    assert!(!member.await_log("invalid authentication was requested").contains("hidden"));
+    let modes = eventually("a compressed backup", || {
+        let files = std::fs::read_dir(dir.path()).expect("a directory").flatten();
+        let mode = |file: std::fs::DirEntry| Some((file.file_name().into_string().ok()?, file.metadata().ok()?));
+        let files: Vec<_> =
+            files.filter_map(mode).filter(|it| it.0.starts_with("audit") && !it.0.ends_with("tmp")).collect();
+        let modes: Vec<_> = files.iter().map(|(_, metadata)| metadata.permissions().mode() & 0o777).collect();
+        if files.iter().any(|(name, _)| name.ends_with(".gz")) { Ok(modes) } else { Err(modes) }
+    });
+    assert!(modes.iter().all(|mode| *mode == 0o640), "{modes:?}");
+}
+
+#[test]
+fn a_crash_leaves_a_marker_and_a_clean_stop_does_not() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
+    let start = || {
+        let member = place.start(&[&format!("--audit-log={}", log.display()), &cluster(&[&place])]);
+        member.await_serving();
+        member
+    };
+    drop(start());
+    assert_eq!(std::fs::metadata(&log).expect("the log exists").permissions().mode() & 0o777, 0o600);
+    (0..2).for_each(|_| ends(start()));
+    assert_eq!(lines(&log).iter().map(|line| &line["interrupted"]).collect::<Vec<_>>(), [true]);
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn an_automatic_join_and_a_write_through_a_lagging_follower_name_their_cause() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (places, log) =
+        (["one", "two", "three"].map(|name| Place::new(name, dir.path())), dir.path().join("audit.log"));
+    let flag = format!("--audit-log={}", log.display());
+    let mut members = Vec::new();
+    for (at, place) in places.iter().enumerate() {
+        let list = cluster(&places.each_ref()[..=at]);
+        members.push((place, place.start(&[&flag, &list, "--initial-cluster-state=auto", "--bcrypt-cost=4"])));
+        members[at].1.await_serving();
+        for method in ["MemberAdd", "MemberPromote"].into_iter().filter(|_| at > 0) {
+            assert_eq!(await_line(&log, &[method, &place.peer])["cause"], "auto");
+        }
+    }
+    let first = leader(&members).0;
+    enable_auth(first);
+    let (follower, process) = members.iter().find(|(place, _)| place.name != first.name).expect("a follower");
+    for round in 0..10 {
+        process.signal(Signal::STOP.as_raw());
+        let login = eventually("a login", || {
+            let login =
+                post(&first.client, "/v3/auth/authenticate", "", &json!({"name": "root", "password": "hidden"}));
+            login["token"].as_str().map(str::to_owned).ok_or(login)
+        });
+        let key = format!("round {round}");
+        std::thread::scope(|scope| {
+            scope.spawn(|| post(&follower.client, "/v3/kv/put", &login, &json!({"key": base64(&key)})));
+            process.signal(Signal::CONT.as_raw());
+        });
+        assert_eq!(await_line(&log, &[&key])["user"], "root");
+    }
 }
 
 /// A pipe that nobody reads is a disk that stands still.

@@ -3,7 +3,7 @@
 //!
 //! `CETERA_SEEDS=N` runs more seeds than the default.
 
-mod generator;
+pub(crate) mod generator;
 
 use std::collections::BTreeSet;
 use std::ops::Range;

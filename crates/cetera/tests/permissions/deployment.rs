@@ -61,15 +61,20 @@ pub(crate) struct Deployment {
     pub(crate) tokens: Tokens,
     admin: Client,
     /// The member, followed by the proxies.
-    processes: Vec<Server>,
+    pub(crate) processes: Vec<Server>,
     dir: tempfile::TempDir,
 }
 
 impl Deployment {
     /// Starts a member that serves gRPC in plaintext at `place.client`, and creates its users and keys.
     pub(crate) async fn start(place: Place, flags: &[String]) -> Deployment {
+        Deployment::start_with(place, flags, |_| {}).await
+    }
+
+    pub(crate) async fn start_with(place: Place, flags: &[String], adjust: impl FnOnce(&mut Launch)) -> Deployment {
         let dir = tempfile::tempdir().expect("a scratch directory");
-        let launch = Launch::at(Path::new(CETERA), dir.path(), place.clone()).expect("a directory");
+        let mut launch = Launch::at(Path::new(CETERA), dir.path(), place.clone()).expect("a directory");
+        adjust(&mut launch);
         let member = launch.with_flags(["--bcrypt-cost=4", "--unsafe-no-fsync"]).with_flags(flags).start();
         let (processes, admin) =
             (vec![member.expect("the member starts")], Client::new(&place.client, Security::Plaintext));

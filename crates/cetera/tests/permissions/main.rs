@@ -4,8 +4,9 @@
 //! the responses must be identical except for the fields that [`answer`] omits. Without it, Cetera's responses are
 //! compared with etcd's recorded ones ([`recording`]). [`differences`] lists the intentional differences.
 //!
-//! [`routes`], [`arbitrary`] and [`secrets`] test Cetera alone: the access policy of every listener, arbitrary requests, and
-//! the handling of keys and passwords.
+//! [`routes`], [`arbitrary`] and [`secrets`] test Cetera alone: the access policy of every listener, arbitrary
+//! requests, and the handling of keys and passwords. `guards` tests the memory and the audit line of the most expensive
+//! requests.
 
 #![cfg(unix)]
 
@@ -15,6 +16,8 @@ mod cast;
 mod certificate_and_password;
 mod deployment;
 mod differences;
+#[cfg(all(feature = "fault-hooks", target_os = "linux"))]
+mod guards;
 mod recording;
 mod routes;
 mod secrets;
@@ -161,7 +164,8 @@ async fn a_sample_of_every_rpc_is_authorized_correctly() {
     check_matrix("sample", &table::sample()).await;
 }
 
-/// a signed token is valid for one auth revision. Tests start in alphabetical order, so this slow one comes first.
+/// a signed token is valid for one auth revision. Tests start in alphabetical order, so this slow one comes
+/// first.
 #[tokio::test]
 #[ignore = "slow: run ./scripts/test --all"]
 async fn an_auth_change_invalidates_signed_tokens() {

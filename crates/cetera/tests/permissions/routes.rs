@@ -20,7 +20,7 @@ use crate::wire::{Client, Security, bytes_field, certificate, contains, int_fiel
 
 /// A set of routes that listeners serve together.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-enum Group {
+pub(crate) enum Group {
     Grpc,
     /// gRPC through the gRPC proxy.
     ProxiedGrpc,
@@ -33,7 +33,7 @@ enum Group {
 
 /// The policy for pages: the path in the product's table, a suffix that completes it, and the groups that serve it.
 /// Pages need no login and must not reveal keys. Only client certificates protect the peer port, as in etcd.
-const PAGES: &[(&str, &str, &[Group])] = &[
+pub(crate) const PAGES: &[(&str, &str, &[Group])] = &[
     ("/metrics", "", &[Group::Monitoring, Group::ProxyPages]),
     ("/health", "", &[Group::Monitoring, Group::ProxyPages]),
     ("/livez", "?verbose", &[Group::Monitoring]),

@@ -123,9 +123,13 @@ impl Client {
         self.disconnect();
         let mut socket = TokioIo::new(hyper::upgrade::on(response).await.ok()?);
         // One text frame with a mask of zeros.
-        let len = u16::try_from(body.len()).expect("a short request").to_be_bytes();
-        let head: &[u8] = if body.len() < 126 { &[0x81, 0x80 | len[1]] } else { &[0x81, 0xfe, len[0], len[1]] };
-        socket.write_all(&[head, &[0; 4], body].concat()).await.ok()?;
+        let len = (body.len() as u64).to_be_bytes();
+        let (short, long) = match body.len() {
+            0..126 => (len[7], &[][..]),
+            126..65_536 => (126, &len[6..]),
+            _ => (127, &len[..]),
+        };
+        socket.write_all(&[&[0x81, 0x80 | short], long, &[0; 4], body].concat()).await.ok()?;
         socket.flush().await.ok()?;
         let (opcode, len) = (socket.read_u8().await.ok()?, socket.read_u8().await.ok()?);
         let len = match len {

@@ -152,3 +152,15 @@ fn folders_without_live_keys_are_listed_until_compacted() {
     finish_compaction(&mut store, 16);
     assert_eq!(names(&mut store), [here]);
 }
+
+#[test]
+fn the_names_in_a_listing_grow_with_the_keys_and_are_paged() {
+    let (mut store, deep) = (empty_store(1 << 20), vec![b'/'; 200_000]);
+    for first in b'a'..=b'z' {
+        write(&mut store, |txn| _ = txn.put(&[&[first], &deep[..]].concat(), b"v", 0));
+    }
+    let view = store.view().unwrap();
+    assert_eq!(view.folders((b"", b"/"), 10_000, b"", (10_000, 1_000)).folders.len(), 6);
+    assert_eq!(folders(&view, (b"", b"/"), 10_000, (10_000, 1_000)).len(), 1 + 26);
+    assert_eq!(view.find(b"", b"", &crate::Needle::new(b"/", false), 1_000, 1_000).keys.len(), 6);
+}

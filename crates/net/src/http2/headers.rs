@@ -41,6 +41,8 @@ pub(super) struct Headers {
     /// The total of [`Entry::size_min`].
     table_bytes: usize,
     is_rewriting: bool,
+    /// The number of fields in the last block.
+    pub(super) field_count: usize,
 }
 
 #[derive(Debug)]
@@ -72,7 +74,9 @@ impl Headers {
         let mut out = self.is_rewriting.then(Vec::new);
         let mut fields = Fields::new(block);
         let (mut has_fields, mut has_pseudo, mut has_scheme) = (false, false, false);
+        self.field_count = 0;
         while !fields.rest.is_empty() {
+            self.field_count += 1;
             let before = &block[..block.len() - fields.rest.len()];
             let field = fields.field().ok_or(Malformed)?;
             let role = self.role_of(field)?;

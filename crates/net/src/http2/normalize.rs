@@ -20,6 +20,13 @@ const HEADER_BYTES: usize = 9;
 const FRAME_BYTES_MAX: usize = 16 << 10;
 /// The most frames in one header block, so that tiny or empty ones cannot continue it forever.
 const BLOCK_FRAMES_MAX: usize = 16 << 10;
+/// The input that a connection may read in one turn.
+const TURN_BYTES: usize = 256 << 10;
+/// Headers count less toward a turn than their memory, because that is freed within the turn.
+const HEADER_DISCOUNT: usize = 8;
+/// The copies of a header block that exist at once, and the memory of one decoded field.
+const BLOCK_COPIES: usize = 5;
+const FIELD_BYTES: usize = 192;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
@@ -44,6 +51,12 @@ pub struct Normalizer {
     headers: Headers,
     /// Output that did not stay in the reader's buffer.
     output: Bytes,
+    /// The memory for the largest header block in `output`.
+    output_memory: usize,
+    /// Input that waits until `output` has been read.
+    backlog: Vec<u8>,
+    /// What is left of the limit from [`Normalizer::begin_turn`].
+    turn_bytes: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -62,12 +75,23 @@ impl Normalizer {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        while self.output.is_empty() {
+        while self.output.is_empty() || self.is_turn_over() {
+            if self.is_turn_over() {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            self.output_memory = 0;
+            if !self.backlog.is_empty() {
+                let backlog = std::mem::take(&mut self.backlog);
+                self.push(&backlog, false);
+                continue;
+            }
             let start = buf.filled().len();
             ready!(Pin::new(&mut *io).poll_read(cx, buf))?;
             let input = &buf.filled()[start..];
             let is_eof = input.is_empty();
-            let kept = self.push(input);
+            self.spend(input.len());
+            let kept = self.push(input, true);
             buf.set_filled(start + kept);
             if kept > 0 || is_eof {
                 return Poll::Ready(Ok(()));
@@ -75,25 +99,62 @@ impl Normalizer {
         }
         let len = self.output.len().min(buf.remaining());
         buf.put_slice(&self.output.split_to(len));
+        if self.output.is_empty() {
+            // An empty slice would keep the buffer.
+            self.output = Bytes::new();
+        }
         Poll::Ready(Ok(()))
     }
 
-    /// Consumes `input`, and returns how much of its start is output as it is. Further output goes to `self.output`.
-    fn push(&mut self, input: &[u8]) -> usize {
+    /// Limits the input until the next call. `h2` reads all that it can before it passes anything on, so a limit lets
+    /// the caller account for each part. Once it is reached, reads wake the task and return `Pending`.
+    pub fn begin_turn(&mut self) {
+        self.turn_bytes = Some(TURN_BYTES);
+    }
+
+    /// Estimates the memory that the header block in progress needs, here and in `h2`.
+    pub fn header_memory(&self) -> usize {
+        let open = self.open.as_ref().map_or(0, |block| BLOCK_COPIES * block.fields.len());
+        open + if self.output.is_empty() { 0 } else { self.output_memory }
+    }
+
+    fn is_turn_over(&self) -> bool {
+        self.turn_bytes == Some(0)
+    }
+
+    fn spend(&mut self, bytes: usize) {
+        self.turn_bytes = self.turn_bytes.map(|left| left.saturating_sub(bytes));
+    }
+
+    /// Consumes `input`, and returns how much of its start is output as it is, if it `may_keep` any. Further output
+    /// goes to `self.output`.
+    fn push(&mut self, input: &[u8], may_keep: bool) -> usize {
         let (mut kept, mut at, mut out) = (0, 0, Vec::new());
-        while at < input.len() {
+        // Corrected headers can be thousands of times as long as the input.
+        while at < input.len() && out.len() < TURN_BYTES {
             let (len, is_unchanged) = self.step(&input[at..], &mut out);
-            if is_unchanged && kept == at {
+            if is_unchanged && may_keep && kept == at {
                 kept += len;
             } else if is_unchanged {
                 out.extend_from_slice(&input[at..at + len]);
             }
             at += len;
         }
+        self.backlog = input[at..].to_vec();
         if !out.is_empty() {
             self.output = out.into();
         }
         kept
+    }
+
+    /// Corrects a complete header block, and counts what `h2` will need for it.
+    fn correct(&mut self, block: &[u8]) -> Result<Option<Vec<u8>>, Malformed> {
+        let corrected = self.headers.correct(block)?;
+        let (len, fields) = (corrected.as_ref().map_or(block.len(), Vec::len), self.headers.field_count);
+        let memory = BLOCK_COPIES * len + FIELD_BYTES * fields;
+        self.output_memory = self.output_memory.max(memory);
+        self.spend(memory / HEADER_DISCOUNT);
+        Ok(corrected)
     }
 
     /// Consumes the start of `input`. Returns its length, and whether the caller should output it unchanged.
@@ -152,7 +213,7 @@ impl Normalizer {
                 let fields = fields(flags, payload).ok_or(Malformed)?;
                 let block = Block { stream, ends_stream: flags & END_STREAM != 0, fields: Vec::new(), frames: 1 };
                 if is_last {
-                    let Some(fields) = self.headers.correct(fields)? else { return Ok(true) };
+                    let Some(fields) = self.correct(fields)? else { return Ok(true) };
                     Block { fields, ..block }.put(out);
                 } else {
                     self.open = Some(Block { fields: fields.to_vec(), ..block });
@@ -168,7 +229,7 @@ impl Normalizer {
             return Err(Malformed);
         }
         if is_last {
-            let fields = self.headers.correct(&block.fields)?.unwrap_or(block.fields);
+            let fields = self.correct(&block.fields)?.unwrap_or(block.fields);
             Block { fields, ..block }.put(out);
         } else {
             self.open = Some(block);

@@ -6,11 +6,13 @@
 
 use cetera_bugs::{Bug, is_injected};
 use cetera_proto::raftpb::{ConfChange, ConfChangeType};
+use cetera_proto::services::MethodId;
 use cetera_state::member::{Member, Membership, write_addition, write_member, write_promotion};
 
 use super::learners::{Attendance, claimed_urls, is_automatic, is_pending, pending_urls};
 use super::report::{Listed, Phase, Report, label, overlap};
 use crate::published::MemberProgress;
+use crate::tally::Initiative;
 
 /// The rounds without contact before a member is replaced at its own address. Two span a whole election timeout.
 const REPLACEMENT_ROUNDS: u32 = 2;
@@ -30,6 +32,8 @@ pub struct Policy {
     pub verifies_peers: bool,
     /// How many members may catch up at once. Learners that an operator added do not count.
     pub max_learners: usize,
+    /// Whether clients need a certificate.
+    pub verifies_clients: bool,
 }
 
 impl Policy {
@@ -99,6 +103,21 @@ pub(crate) enum Action {
 }
 
 impl Action {
+    /// Describes the change for the audit log.
+    pub(crate) fn initiative(&self, membership: &Membership) -> Initiative {
+        let listed = |id: u64| membership.get(id).cloned().unwrap_or(Member { id, ..Member::default() });
+        let (method, member) = match self {
+            Action::Add(member) => (MethodId::MemberAdd, member.clone()),
+            Action::Update(member) => (MethodId::MemberUpdate, member.clone()),
+            Action::Remove(id) => (MethodId::MemberRemove, listed(*id)),
+            Action::Promote(id) => (MethodId::MemberPromote, listed(*id)),
+            Action::Claim { learner, name, .. } => {
+                (MethodId::MemberUpdate, Member { name: name.clone(), ..listed(*learner) })
+            }
+        };
+        Initiative::Member { method, id: member.id, peer_urls: claimed_urls(&member), name: member.name }
+    }
+
     /// Returns `None` for a claim, which is an ordinary request.
     pub(crate) fn entry(&self, request_id: u64) -> Option<ConfChange> {
         let (kind, node_id, context) = match self {
@@ -158,6 +177,7 @@ impl Admission<'_> {
             }
             _ => {}
         }
+        self.check_protection(applicant)?;
         old.iter().try_for_each(|member| self.check_replaceable(member, applicant))?;
         let learner =
             |id, peer_urls| Member { id, peer_urls, is_learner: true, name: name.clone(), ..Member::default() };
@@ -214,10 +234,33 @@ impl Admission<'_> {
         Ok(())
     }
 
+    /// Checks that the applicant would protect the data as well as all voters do. This member's flags stand for theirs.
+    fn check_protection(&self, applicant: &Report) -> Result<(), JoinReply> {
+        let members = self.membership.list();
+        let voters = || members.iter().filter(|member| !member.is_learner);
+        let has_peer_tls = voters().next().is_some() && voters().all(|it| are_secure(&it.peer_urls));
+        let client_urls: Vec<String> = voters().flat_map(|it| it.client_urls.clone()).collect();
+        let lacks = |protection: Option<bool>| protection == Some(false);
+        let (flaw, flags) = if has_peer_tls && !are_secure(&applicant.peer_urls) {
+            ("Its peer URL does not use TLS", "--initial-advertise-peer-urls")
+        } else if has_peer_tls && self.policy.verifies_peers && lacks(applicant.verifies_peers) {
+            ("It does not require peer certificates", "--peer-trusted-ca-file and --listen-peer-urls")
+        } else if are_secure(&client_urls) && lacks(applicant.encrypts_clients) {
+            ("Its client URL does not use TLS", "--advertise-client-urls")
+        } else if are_secure(&client_urls) && self.policy.verifies_clients && lacks(applicant.verifies_clients) {
+            ("It does not require client certificates", "--trusted-ca-file")
+        } else {
+            return Ok(());
+        };
+        Err(JoinReply::refused(format!(
+            "{flaw}, so it would protect the data less than the other members do. Correct {flags}. To admit it anyway, \
+             run `etcdctl member add --learner` and then `etcdctl member promote`."
+        )))
+    }
+
     /// Checks an address that no member has. Joining hands over all data.
     fn check_new_address(&self, applicant: &Report) -> Result<(), JoinReply> {
-        let is_secure = |url: &String| url.starts_with("https://") || url.starts_with("unixs://");
-        let is_verified = self.policy.verifies_peers && applicant.peer_urls.iter().all(is_secure);
+        let is_verified = self.policy.verifies_peers && are_secure(&applicant.peer_urls);
         Err(JoinReply::refused(if !self.policy.is_auto {
             "The leader does not admit new members. Run every member with --initial-cluster-state=auto."
         } else if applicant.token != self.policy.token {
@@ -241,6 +284,11 @@ impl Admission<'_> {
     fn progress_of(&self, member: u64) -> Option<&MemberProgress> {
         self.progress.iter().find(|progress| progress.member == member)
     }
+}
+
+/// Returns whether there are URLs, and all of them use TLS.
+pub fn are_secure(urls: &[String]) -> bool {
+    !urls.is_empty() && urls.iter().all(|url| url.starts_with("https://") || url.starts_with("unixs://"))
 }
 
 pub(super) const OTHER_PROCESS: &str =

@@ -102,6 +102,14 @@ pub struct Report {
     /// Whether it may replace a member that has the same name at another address.
     #[prost(bool, tag = "20")]
     pub may_displace: bool,
+    /// Whether it would require certificates from peers. The shell sets these three, and older releases omit them.
+    #[prost(bool, optional, tag = "31")]
+    pub verifies_peers: Option<bool>,
+    /// Whether all of its advertised client URLs use TLS.
+    #[prost(bool, optional, tag = "32")]
+    pub encrypts_clients: Option<bool>,
+    #[prost(bool, optional, tag = "33")]
+    pub verifies_clients: Option<bool>,
 }
 
 /// An entry of a member list. Only a leader sets `is_active` and `is_current`.

@@ -18,7 +18,8 @@ use crate::history::{History, HistoryFile, Peers};
 use crate::published::MemberProgress;
 
 const CLUSTER: u64 = 0xc1;
-const POLICY: Policy = Policy { is_auto: true, token: 7, verifies_peers: false, max_learners: 1 };
+const POLICY: Policy =
+    Policy { is_auto: true, token: 7, verifies_peers: false, max_learners: 1, verifies_clients: false };
 
 fn member(id: u64) -> Member {
     Member { id, name: format!("m{id}"), peer_urls: vec![format!("http://m{id}")], ..Member::default() }
@@ -88,6 +89,29 @@ fn only_a_new_url_needs_trust() {
         (POLICY, false, "new", "http://m2", "belongs to the member m2"),
     ] {
         leader.assert_decides(policy, is_auth_enabled, &request(name, url), expected);
+    }
+}
+
+#[test]
+fn an_applicant_needs_the_protection_that_the_voters_have() {
+    let (mut leader, mut state) = (Leader::new(member(2)), empty_state());
+    let secure = vec!["https://m1".to_owned()];
+    let voter = Member { peer_urls: secure.clone(), client_urls: secure, ..member(1) };
+    let context = cetera_state::member::write_member(&voter).into();
+    let addition = cetera_proto::raftpb::ConfChange { node_id: 1, context, ..Default::default() };
+    state.apply_conf_change(1, 1, &addition, &[]).unwrap().result.unwrap();
+    leader.0 = state.membership().clone();
+    let (strict, no) = (Policy { verifies_peers: true, verifies_clients: true, ..POLICY }, Some(false));
+    let new = || request("new", "https://new");
+    for (policy, applicant, expected) in [
+        (POLICY, request("new", "http://new"), "peer URL does not use TLS"),
+        (strict, Report { verifies_peers: no, ..new() }, "peer certificates"),
+        (POLICY, Report { encrypts_clients: no, ..new() }, "client URL does not use TLS"),
+        (strict, Report { verifies_clients: no, ..new() }, "client certificates"),
+        (POLICY, Report { verifies_peers: no, verifies_clients: no, ..new() }, "Add("),
+        (strict, new(), "Add("),
+    ] {
+        leader.assert_decides(policy, false, &applicant, expected);
     }
 }
 

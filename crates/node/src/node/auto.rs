@@ -9,6 +9,7 @@ use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use super::{Mode, Node};
 use crate::auto::admission::{Action, Admission};
 use crate::auto::{JoinReply, Listed, Phase, Policy, Report};
+use crate::event::Effects;
 use crate::history::History;
 use crate::nospace::db_bytes;
 use crate::standing::{Cause, Evidence, Standing};
@@ -124,7 +125,7 @@ impl Node {
     }
 
     /// Proposes the next change for an applicant, if there is one.
-    pub(super) fn admit_applicant(&mut self, applicant: &Report) -> JoinReply {
+    pub(super) fn admit_applicant(&mut self, applicant: &Report, effects: &mut Effects) -> JoinReply {
         self.as_leader.attendance.enter(self.group.term());
         let is_new = !self.state.members().iter().any(|member| member.name == applicant.name);
         let action = self.check_automatic_changes(is_new).and_then(|()| {
@@ -138,12 +139,13 @@ impl Node {
             };
             admission.next_action(applicant)
         });
-        let reply = action.map(|action| self.propose_action(&action)).err().unwrap_or_else(JoinReply::in_progress);
+        let reply =
+            action.map(|action| self.propose_action(&action, effects)).err().unwrap_or_else(JoinReply::in_progress);
         JoinReply { applicant: applicant.member_id, ..reply }
     }
 
     /// Promotes or removes a learner that joined by itself. Called on every tick.
-    pub(super) fn tend_learners(&mut self) {
+    pub(super) fn tend_learners(&mut self, effects: &mut Effects) {
         let attendance = &mut self.as_leader.attendance;
         attendance.enter(self.group.term());
         if self.as_leader.progress.is_empty() || self.now_ms < attendance.due_ms {
@@ -156,7 +158,7 @@ impl Node {
         if let Some(action) = attendance.next_action(&self.state.members(), keeps_urls)
             && self.check_automatic_changes(false).is_ok()
         {
-            self.propose_action(&action);
+            self.propose_action(&action, effects);
         }
     }
 
@@ -173,7 +175,8 @@ impl Node {
         if is_able && self.group.takes_changes() { Ok(()) } else { Err(JoinReply::in_progress()) }
     }
 
-    fn propose_action(&mut self, action: &Action) {
+    fn propose_action(&mut self, action: &Action, effects: &mut Effects) {
+        effects.tally.initiatives.push(action.initiative(self.state.membership()));
         if let Action::Add(learner) = action
             && is_injected(Bug::LearnerForgotten)
         {

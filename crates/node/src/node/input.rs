@@ -98,7 +98,8 @@ impl Node {
             Event::Migration(event) => self.on_migration_event(event, effects),
             Event::Report(ticket) => effects.replies.push((ticket, Reply::Report(self.report().into()))),
             Event::Join(ticket, applicant) => {
-                effects.replies.push((ticket, Reply::Join(self.admit_applicant(&applicant).into())));
+                let reply = self.admit_applicant(&applicant, effects);
+                effects.replies.push((ticket, Reply::Join(reply.into())));
             }
             Event::Stop => {
                 self.record_commit(effects);
@@ -198,7 +199,8 @@ impl Node {
             Some(Body::LeaseAsk(batch)) if is_member => self.on_forwarded_leases(from, batch, effects),
             Some(Body::LeaseAnswer(response)) if is_member => self.on_lease_response(response, effects),
             Some(Body::StateReport(mut report)) if is_member => {
-                // Members that lack the restored data agree with each other, and must not outvote the ones that have it.
+                // Members that lack the restored data agree with each other, and must not outvote the ones that have
+                // it.
                 if !self.peers.trusts_state_of(History::of(history.as_ref())) {
                     report.states.clear();
                 }
@@ -264,7 +266,7 @@ impl Node {
             self.watch_disks(applied_before, effects);
             self.check_freshness(has_applied, effects);
             self.refresh_progress();
-            self.tend_learners();
+            self.tend_learners(effects);
             self.release_held(effects);
             self.leases.expire_delayed(now_ms, &mut effects.replies);
         }

@@ -13,6 +13,7 @@ use crate::leases::{decode_request, reports_missing};
 use crate::plants;
 use crate::read::{LeaseRequest, Requester, Waiting};
 use crate::replies::Replies;
+use crate::tally::Initiative;
 
 impl Node {
     /// Queues a client's lease request for the local lessor, or for forwarding to the leader.
@@ -104,7 +105,7 @@ impl Node {
 
     /// Proposes the revocation of expired leases, one entry each, in a single append. Returns whether any entered the
     /// log.
-    pub(super) fn expire_leases(&mut self) -> bool {
+    pub(super) fn expire_leases(&mut self, effects: &mut Effects) -> bool {
         if self.mode != Mode::Running || !self.may_revoke() {
             return false;
         }
@@ -121,6 +122,7 @@ impl Node {
         let taken = self.group.propose(requests.iter().map(|(_, request)| request.clone())).is_ok();
         for ((id, _), lease) in requests.iter().zip(due) {
             if taken {
+                effects.tally.initiatives.push(Initiative::Expire(lease));
                 self.leases.revocation_proposed(*id, lease, self.state.leases());
             } else {
                 self.leases.revocation_dropped(lease, self.now_ms);

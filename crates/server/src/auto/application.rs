@@ -179,7 +179,13 @@ impl Application<'_> {
     }
 
     fn publish(&self, report: &Report) {
-        self.overview.set(Source::Applicant(report.clone().into()));
+        let described = Report {
+            verifies_peers: Some(self.config.verifies_peers()),
+            encrypts_clients: Some(cetera_node::auto::are_secure(&self.config.advertise_client)),
+            verifies_clients: Some(self.config.verifies_clients()),
+            ..report.clone()
+        };
+        self.overview.set(Source::Applicant(described.into()));
         if let Some(supervisor) = self.supervisor {
             supervisor.set_problem(Some("Not a member of a cluster; run `cetera status`"));
             supervisor.alive();

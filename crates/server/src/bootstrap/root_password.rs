@@ -7,11 +7,13 @@ use std::time::Duration;
 use cetera_config::Config;
 use cetera_log as log;
 use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
+use cetera_proto::services::MethodId;
 use cetera_services::PASSWORD_BYTES_MAX;
 use cetera_state::auth::ROOT;
 use cetera_state::version::AUTH_FEATURE_LEVEL;
 
 use crate::proposer::{ProposeError, Proposer};
+use crate::requests::audit::Line;
 use crate::versions;
 
 const FILE_BYTES_MAX: u64 = 4 << 10;
@@ -39,7 +41,7 @@ impl RootPassword {
             let request = self.next_request(proposer, has_set_password);
             let sets_password =
                 request.iter().any(|it| it.auth_user_add.is_some() || it.auth_user_change_password.is_some());
-            match request.and_then(|request| proposer.propose(request)) {
+            match request.and_then(|request| propose(proposer, request)) {
                 Ok(()) => has_set_password |= sets_password,
                 Err(ProposeError::Failed(error)) if !proposer.node.has_ended() => {
                     log::info!("retrying to enable authentication", "error" = error);
@@ -76,6 +78,19 @@ impl RootPassword {
         }
         Ok(request)
     }
+}
+
+fn propose(proposer: &Proposer, request: Request) -> Result<(), ProposeError> {
+    let methods = [
+        (request.auth_user_add.is_some(), MethodId::UserAdd),
+        (request.auth_user_change_password.is_some(), MethodId::UserChangePassword),
+        (request.auth_user_grant_role.is_some(), MethodId::UserGrantRole),
+        (request.auth_enable.is_some(), MethodId::AuthEnable),
+    ];
+    if let Some((_, method)) = methods.into_iter().find(|(is_set, _)| *is_set) {
+        proposer.node.audit(|| Line::of_member("root-password-file", method, vec![("name", ROOT.to_owned())]));
+    }
+    proposer.propose(request)
 }
 
 /// Returns the only line of a password file.

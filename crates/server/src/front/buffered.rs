@@ -64,7 +64,13 @@ pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
 
 impl<T: AsyncWrite + Unpin> Gathered<T> {
     pub(crate) fn begin_turn(&self) {
-        self.0.borrow_mut().sent_in_turn = 0;
+        let mut inner = self.0.borrow_mut();
+        inner.sent_in_turn = 0;
+        inner.normalizer.begin_turn();
+    }
+
+    pub(crate) fn header_memory(&self) -> usize {
+        self.0.borrow().normalizer.header_memory()
     }
 
     /// Writes as much as the socket and the turn's limit allow. The task is woken for the rest.

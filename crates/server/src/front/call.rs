@@ -8,9 +8,9 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use cetera_proto::services::{Kind, Method, MethodId, ServiceId};
-use cetera_services::deadline;
 use cetera_services::status::response_lost;
-use cetera_services::transport::{CallId, Status};
+use cetera_services::transport::{CallId, CallMetadata, Status};
+use cetera_services::{deadline, limits};
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
@@ -30,6 +30,8 @@ const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 pub(crate) const CONNECTION_SHARE_BYTES: usize = 256 << 10;
 /// A smaller response is always sent, because rejecting it would save little.
 const REJECTED_BYTES_MIN: usize = 4 << 10;
+/// A request that needs no more than this when decoded has been admitted with its call.
+const UNCHECKED_BYTES_MAX: usize = 8 << 10;
 const GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
 
 pub(crate) struct Call {
@@ -126,29 +128,46 @@ impl Call {
         self.charge.resize(self.charge.bytes() + bytes);
     }
 
+    /// Returns whether the call takes only one request, and has received it.
+    pub(crate) fn has_request(&self) -> bool {
+        self.method.kind != Kind::Bidi && self.charge.purpose() != Purpose::Receiving
+    }
+
+    /// Returns whether there is room for the [`decoded_bytes`] of a request.
+    pub(crate) fn affords(&self, decoded: usize) -> bool {
+        decoded <= UNCHECKED_BYTES_MAX || self.account().affords(self.request_purpose(), decoded)
+    }
+
+    fn request_purpose(&self) -> Purpose {
+        if self.method.kind == Kind::Bidi { Purpose::Serving } else { Purpose::of_call(self.method) }
+    }
+
     /// Accounts for a request message. The call keeps its only request; for a large message of a stream, this returns a
     /// charge to keep until the services have taken the message.
-    pub(crate) fn received(&mut self, len: usize) -> Option<AccountCharge> {
-        if self.charge.purpose() != Purpose::Receiving {
-            return (len > CALL_BYTES).then(|| self.account().charge(Purpose::Serving, len));
+    pub(crate) fn received(&mut self, len: usize, decoded: usize) -> Option<AccountCharge> {
+        if self.method.kind == Kind::Bidi {
+            return (len + decoded > CALL_BYTES).then(|| self.account().charge(Purpose::Serving, len + decoded));
         }
-        self.charge.set_purpose(Purpose::of_call(self.method));
-        self.keep(request_bytes(len));
+        self.charge.set_purpose(self.request_purpose());
+        self.keep(request_bytes(len) + decoded);
         None
     }
 
     /// Returns whether the connection has room for a whole response. Only a read can be rejected at this point, so a
     /// connection that accumulates other responses is eventually evicted.
     pub(crate) fn admits_response(&self, len: usize) -> bool {
-        if len < REJECTED_BYTES_MIN || self.method.kind != Kind::Unary || matches!(self.sink, Sink::Local(_)) {
+        use MethodId as M;
+        // The services fit these to the budget. So they do with the ranges of the gateway, which reads them in parts.
+        let is_paced = matches!(self.method.id, M::Watch | M::RangeStream | M::Snapshot | M::LeaseKeepAlive)
+            || self.method.id == M::Range && matches!(self.sink, Sink::Local(_));
+        if len < REJECTED_BYTES_MIN || is_paced {
             return true;
         }
-        let is_read = self.method.service_id == ServiceId::Browse
-            || matches!(self.method.id, MethodId::Range | MethodId::LeaseLeases | MethodId::LeaseTimeToLive);
-        if !is_read {
+        if self.method.is_write() {
             self.account().evict_if_overdrawn(Purpose::Responses);
+            return true;
         }
-        !is_read || self.account().admits(Purpose::Responses, len)
+        self.account().admits(Purpose::of_output(self.method, false), len)
     }
 
     /// Sends or queues whole messages.
@@ -324,6 +343,16 @@ impl Call {
 /// Estimates the memory for a request of `len` bytes, which is copied into a proposal and then into the log's buffer.
 pub(crate) fn request_bytes(len: usize) -> usize {
     2 * len
+}
+
+/// Estimates the memory that a request with this many list elements takes beyond [`request_bytes`].
+pub(crate) fn decoded_bytes(method: &Method, len: usize, elements: usize) -> usize {
+    let is_recipe = matches!(method.service_id, ServiceId::Lock | ServiceId::Election);
+    elements * limits::ELEMENT_BYTES + if is_recipe { len * limits::RECIPE_COPIES } else { 0 }
+}
+
+pub(crate) fn metadata_bytes(metadata: &CallMetadata) -> usize {
+    [&metadata.has_leader, &metadata.client_api_version, &metadata.token].into_iter().flatten().map(Bytes::len).sum()
 }
 
 /// Reserves `len` bytes of the send window and returns whether they are available now.

@@ -36,7 +36,7 @@ use self::pages::Pages;
 use self::unary::UnaryCalls;
 use super::Frontend;
 use super::buffered::{Buffered, Gathered, buffered};
-use super::call::{CONNECTION_SHARE_BYTES, Call, reject, request_bytes};
+use super::call::{CONNECTION_SHARE_BYTES, Call, metadata_bytes, reject, request_bytes};
 use super::http1::{ClientInfo, HttpService, Serving};
 use super::ledger::{Account, CALL_BYTES, Payload, Purpose};
 use super::message::{Assembler, is_grpc, timeout_ms};
@@ -141,6 +141,14 @@ pub(crate) async fn serve(
             ended = Poll::Ready(());
         }
         if flush(&gathered, cx).is_err() {
+            return Poll::Ready(());
+        }
+        if !intake.admits_headers(gathered.header_memory()) {
+            MEMORY.evicted();
+            log::warning!(
+                "closed a client connection whose headers do not fit in memory",
+                "remote-addr" = peer.address
+            );
             return Poll::Ready(());
         }
         if gathered.set_paused(intake.end_turn(streams, sent_frames as usize, gathered.unsent_bytes(), cx.waker())) {
@@ -250,9 +258,8 @@ fn accept(
         failed = pushed.err();
         end = body.is_end_stream();
     }
-    let metadata_bytes = metadata_bytes(&head.metadata);
     let message_bytes = first.iter().chain(&early).map(Bytes::len).sum();
-    let bytes = CALL_BYTES + metadata_bytes + request_bytes(message_bytes) + assembler.partial_bytes();
+    let bytes = CALL_BYTES + metadata_bytes(&head.metadata) + request_bytes(message_bytes) + assembler.partial_bytes();
     if failed.is_none() && !admits(account, method, bytes) {
         companion::drain_request(account, body);
         return refuse(frontend, method, respond, &frontend.memory.exhausted());
@@ -263,7 +270,6 @@ fn accept(
     });
     let stream = respond.stream_id().as_u32();
     let mut call = Call::http2(method, respond, ends_at_ms, load, account);
-    call.keep(metadata_bytes);
     let is_whole = end && failed.is_none() && early.is_empty() && first.is_some() && assembler.is_between_messages();
     call.has_companion = !is_whole || method.is_open_ended();
     if is_whole {
@@ -298,10 +304,6 @@ fn admits(account: &Account, method: &Method, bytes: usize) -> bool {
         }
         purpose => account.admits(purpose, bytes),
     }
-}
-
-fn metadata_bytes(metadata: &CallMetadata) -> usize {
-    [&metadata.has_leader, &metadata.client_api_version, &metadata.token].into_iter().flatten().map(Bytes::len).sum()
 }
 
 /// Ends a call without starting it.

@@ -183,6 +183,11 @@ impl Ledger {
         self.stream_output_max.get().saturating_sub(total(Purpose::Messages) + total(Purpose::Events))
     }
 
+    /// Returns how many request bytes this thread may leave unread.
+    pub(crate) fn unread_bytes_max(&self) -> usize {
+        (self.budget.allowance(Category::Requests) / 4).clamp(limits::ALLOWANCE_BYTES_MIN, limits::UNREAD_BYTES_MAX)
+    }
+
     /// Passes the totals that have changed by at least `change_min` to the budget.
     fn report(&self, change_min: usize) {
         for (purpose, (reported, charge)) in Purpose::CHARGED.into_iter().zip(&mut *self.reported.borrow_mut()) {

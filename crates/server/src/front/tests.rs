@@ -103,6 +103,7 @@ impl Services for Playback {
                     }
                     _ => {}
                 },
+                Inbound::Unaffordable { .. } => panic!("these tests send no long lists"),
                 Inbound::HalfClose { call } => {
                     if self.methods[&call] == MethodId::Watch {
                         out.push(ok(call));

@@ -6,6 +6,7 @@
 mod assembler;
 mod body;
 mod lines;
+mod metered;
 mod output;
 mod unary;
 pub(super) mod websocket;
@@ -68,7 +69,7 @@ async fn call_service(
     let is_streaming = call.method().kind == Kind::Bidi && first.is_ok();
     if !is_streaming {
         // Drain the body so that the client can read an error and reuse the connection.
-        requests.drain().await;
+        requests.drain(first.iter().flatten().map(Bytes::len).sum()).await;
     }
     let first = first?;
     // Deadlines have millisecond resolution, so a shorter timeout has already expired.

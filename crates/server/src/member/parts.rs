@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use cetera_config::flags;
 use cetera_config::{Config, Url};
-use cetera_log::LogFile;
 use cetera_net::tls;
 use cetera_services::NodeAccess as _;
 use cetera_services::hub::HubOptions;
@@ -84,9 +83,8 @@ pub(super) fn settings(config: &Config, running: &Running) -> Arc<Settings> {
 pub(super) fn start_audit_log(config: &Config) -> Result<Option<Arc<AuditLog>>, String> {
     let Some((path, reads)) = &config.audit_log else { return Ok(None) };
     let failed = |error: std::io::Error| format!("--audit-log: cannot write to {}: {error}", path.display());
-    let file = LogFile::open(path, config.log_rotation.as_ref()).map_err(failed)?;
     let log = AuditLog::new(*reads);
-    log.start(file).map_err(failed)?;
+    log.start(path, config.log_rotation.as_ref()).map_err(failed)?;
     Ok(Some(log))
 }
 
@@ -96,7 +94,6 @@ pub(super) fn start_frontends(
     settings: Arc<Settings>,
     listeners: Vec<Bound>,
     cores: usize,
-    audit: Option<Arc<AuditLog>>,
     overview: Arc<Overview>,
 ) -> Result<Frontends, String> {
     let options = FrontendOptions {
@@ -132,14 +129,15 @@ pub(super) fn start_frontends(
     let command_line = Arc::new(flags::shown_arguments(arguments));
     let (apply, unary) = config.slow;
     let handlers = move |frontend: u16| {
-        let (source, users) = (handle.clone(), handle.clone());
+        let (source, users, names) = (handle.clone(), handle.clone(), handle.clone());
         let hub = HubOptions { seed: hub.seed.wrapping_add(u64::from(frontend)), ..hub.clone() };
         let watch = WatchService::new(hub, &handle.published());
         Handlers {
             observer: RequestObserver {
                 users: Box::new(move |token, name| users.user(token, name)),
+                is_user: Box::new(move |name| names.published().auth.has_user(name)),
                 slow: Some(Slow::new(apply, unary)),
-                audit: audit.clone(),
+                audit: handle.audit_log().get().cloned(),
             },
             memory: handle.memory(),
             services: Box::new(RpcServices::new(frontend, handle.clone(), Arc::clone(&settings), watch)),

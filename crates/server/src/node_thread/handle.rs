@@ -22,7 +22,7 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError, TryLockError, mpsc};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, TryLockError, mpsc};
 use std::time::{Duration, Instant};
 
 use cetera_net::clock;
@@ -39,6 +39,7 @@ use super::lock;
 use super::process::Process;
 use super::work::{Pools, WorkKind};
 use crate::peer::{PeerNode, PeersHandle};
+use crate::requests::audit::{AuditLog, Line};
 
 /// Receives replies and changes for one frontend thread.
 pub trait MailBox: Send + Sync {
@@ -74,6 +75,7 @@ struct Shared {
     peers: PeersHandle,
     logins: Arc<Logins>,
     budget: Arc<Budget>,
+    audit_log: OnceLock<Arc<AuditLog>>,
 }
 
 /// Callers other than frontends that wait for mail, by slot.
@@ -123,7 +125,20 @@ impl NodeHandle {
             peers,
             logins,
             budget: Arc::default(),
+            audit_log: OnceLock::new(),
         }))
+    }
+
+    /// Set while the member starts, if it has `--audit-log`.
+    pub(crate) fn audit_log(&self) -> &OnceLock<Arc<AuditLog>> {
+        &self.0.audit_log
+    }
+
+    /// Adds a line to the audit log, if there is one.
+    pub(crate) fn audit(&self, line: impl FnOnce() -> Line) {
+        if let Some(log) = self.0.audit_log.get() {
+            log.add(line());
+        }
     }
 
     /// Queues an event and wakes the node thread. Never steps the node on this thread.

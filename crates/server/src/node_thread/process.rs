@@ -26,6 +26,7 @@ use super::{ShellJob, notices};
 use crate::metrics::METRICS;
 use crate::metrics::pauses::{self, Pause, Wait};
 use crate::peer::PeersHandle;
+use crate::requests::audit::Line;
 use crate::requests::slow::{self, Activity};
 
 pub(super) struct Process {
@@ -86,6 +87,9 @@ impl Environment for Process {
     fn tally(&mut self, tally: &Tally, took: Duration) {
         METRICS.stepped(tally, took);
         slow::record(Activity::Apply, took);
+        for initiative in &tally.initiatives {
+            self.handle.audit(|| Line::of_initiative(initiative));
+        }
         if let Some(revision) = tally.compacted {
             log::info!("finished scheduled compaction", "compact-revision" = revision);
         }

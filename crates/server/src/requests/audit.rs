@@ -1,137 +1,36 @@
-//! Writes the audit log (`--audit-log`): one JSON line per mutation, login and auth failure, and optionally per read.
+//! Queues the lines of the audit log (`--audit-log`): one per change, login and denial, and optionally per read.
 //!
-//! Frontend threads queue lines for a writer thread and never wait for it. If a slow or full disk fills the queue,
-//! lines are dropped and counted, and a marker in the log records the gap.
+//! Other threads queue lines for a writer thread and never wait for it. If a slow or full disk fills the queue, lines
+//! are dropped and counted, and a marker in the log records the gap. Lines that record no change are dropped first.
+
+mod line;
+#[cfg(test)]
+mod tests;
+mod writer;
 
 use std::collections::VecDeque;
-use std::fmt::Write as _;
+use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytes::Bytes;
-use cetera_log::{self as log, LogFile, quote, rfc3339};
-use cetera_net::clock;
+use cetera_log::{self as log, Rotation};
 use cetera_proto::services::{Method, MethodId};
-use cetera_services::status::{Code, is_too_long};
-use cetera_services::summary::{KeyOp, RequestSummary};
-use cetera_services::transport::{PeerIdentity, Status};
+use cetera_services::status::is_denial;
+use cetera_services::transport::Status;
 
-use super::RequestRecord;
+pub(crate) use self::line::Line;
+use self::writer::Writer;
 use crate::metrics::METRICS;
 
-/// The writer may hold as many bytes again.
+/// The queue takes no more lines once it holds this much. The writer may hold as many bytes again.
 const QUEUE_BYTES_MAX: usize = 8 << 20;
-/// The estimated size of a queued line, excluding its keys.
-const LINE_BYTES: usize = 512;
-const WRITE_BYTES: usize = 64 << 10;
-/// Limits how often the writer wakes.
+/// Limits how often the writer wakes, unless this much is queued.
 const BATCH_DELAY: Duration = Duration::from_millis(20);
+const URGENT_BYTES: usize = QUEUE_BYTES_MAX / 8;
+/// How often the writer tries to add a marker to a full disk.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
-
-pub(crate) struct Line {
-    at_ms: u64,
-    method: &'static Method,
-    user: Option<Arc<str>>,
-    peer: Option<Arc<PeerIdentity>>,
-    summary: RequestSummary,
-    revision: i64,
-    succeeded: bool,
-    /// `None` if the call is still open.
-    status: Option<Status>,
-}
-
-impl Line {
-    pub(super) fn new(
-        method: &'static Method,
-        record: &RequestRecord,
-        summary: RequestSummary,
-        status: Option<&Status>,
-    ) -> Line {
-        Line {
-            at_ms: clock::unix_ms(),
-            method,
-            user: record.user.clone(),
-            peer: record.peer.clone(),
-            summary,
-            revision: record.revision,
-            succeeded: record.succeeded,
-            status: status.cloned(),
-        }
-    }
-
-    fn bytes(&self) -> usize {
-        let keys = self.summary.keys.iter().map(|keys| keys.key.len() + keys.range_end.len() + size_of::<KeyOp>());
-        LINE_BYTES + keys.sum::<usize>() + self.summary.fields.iter().map(|(_, text)| text.len()).sum::<usize>()
-    }
-
-    fn render(&self, out: &mut String) {
-        out.push_str("{\"time\":");
-        quote(&rfc3339(Duration::from_millis(self.at_ms)), out);
-        let mut text = |name: &str, value: &str| {
-            let _ = write!(out, ",\"{name}\":");
-            quote(value, out);
-        };
-        if let Some(user) = &self.user {
-            text("user", user);
-        }
-        if let Some(peer) = &self.peer {
-            if let Some(name) = &peer.common_name {
-                text("certificate", name);
-            }
-            text("peer", &peer.address);
-        }
-        text("method", self.method.path);
-        self.summary.fields.iter().for_each(|(name, value)| text(name, value));
-        let is_done = self.status.as_ref().is_none_or(|status| status.code == 0);
-        // For a completed transaction, log only the branch that ran.
-        let is_logged = |keys: &&KeyOp| !is_done || keys.if_succeeded.is_none_or(|branch| branch == self.succeeded);
-        let mut before = ",\"keys\":[{";
-        for keys in self.summary.keys.iter().filter(is_logged) {
-            out.push_str(before);
-            key(keys.verb, &keys.key, out);
-            if !keys.range_end.is_empty() {
-                out.push(',');
-                key("range_end", &keys.range_end, out);
-            }
-            before = "},{";
-        }
-        if before == "},{" {
-            out.push_str("}]");
-        }
-        if let Some(status) = &self.status {
-            if self.revision != 0 {
-                let _ = write!(out, ",\"revision\":{}", self.revision);
-            }
-            let _ = write!(out, ",\"result\":\"{}\"", Code::from_number(status.code).name());
-            if !status.message.is_empty() {
-                out.push_str(",\"error\":");
-                quote(&status.message, out);
-            }
-            if is_too_long(status) {
-                out.push_str(",\"executed\":true");
-            }
-        }
-        out.push_str("}\n");
-    }
-}
-
-/// Writes a key as text, or in hex under `<name>_hex` if it is not UTF-8.
-fn key(name: &str, key: &Bytes, out: &mut String) {
-    match std::str::from_utf8(key) {
-        Ok(key) => {
-            let _ = write!(out, "\"{name}\":");
-            quote(key, out);
-        }
-        Err(_) => {
-            let _ = write!(out, "\"{name}_hex\":\"");
-            for byte in key {
-                let _ = write!(out, "{byte:02x}");
-            }
-            out.push('"');
-        }
-    }
-}
 
 pub(crate) struct AuditLog {
     reads: bool,
@@ -162,57 +61,67 @@ impl AuditLog {
 
     /// Returns whether to log a completed call. The caller filters out read-only transactions.
     pub(super) fn wants(&self, method: &Method, status: &Status) -> bool {
-        self.reads || is_audited(method.id) || is_auth_failure(status)
+        self.reads || is_audited(method.id) || is_denial(status)
     }
 
-    pub(super) fn add(&self, line: Line) {
+    pub(crate) fn add(&self, mut line: Line) {
         let mut queue = self.lock();
-        // After a drop, keep dropping until the writer takes the queue, so that the gap marker is in the right place.
-        if queue.missing > 0 || queue.bytes + line.bytes() > QUEUE_BYTES_MAX {
+        // An empty queue takes a line of any size, so the writer always wakes for a gap.
+        if queue.bytes >= if line.is_change { QUEUE_BYTES_MAX } else { QUEUE_BYTES_MAX / 2 } {
             queue.missing += 1;
             drop(queue);
             return METRICS.audit_missing(1);
         }
+        line.missing_before = std::mem::take(&mut queue.missing);
+        let before = queue.bytes;
         queue.bytes += line.bytes();
-        let was_empty = queue.lines.is_empty();
+        let is_due = before == 0 || before < URGENT_BYTES && queue.bytes >= URGENT_BYTES;
         queue.lines.push_back(line);
         drop(queue);
-        if was_empty {
+        if is_due {
             self.filled.notify_one();
         }
     }
 
-    /// Starts the writer thread, which runs until [`AuditLog::end`].
-    pub(crate) fn start(self: &Arc<Self>, file: LogFile) -> std::io::Result<()> {
-        let log = Arc::clone(self);
-        let mut writer = Writer { file, text: String::new(), lines: 0, missing: 0, is_torn: false };
+    /// Opens the file, and starts the writer thread, which runs until [`AuditLog::end`].
+    pub(crate) fn start(self: &Arc<Self>, path: &Path, rotation: Option<&Rotation>) -> std::io::Result<()> {
+        let (log, mut writer) = (Arc::clone(self), Writer::open(path, rotation)?);
         let write = move || {
-            while let Some((lines, missing)) = log.take() {
-                lines.iter().for_each(|line| writer.add(line));
-                writer.write();
-                writer.missing += missing;
+            writer.write();
+            while let Some((lines, missing)) = log.take(writer.owes_marker()) {
+                lines.into_iter().for_each(|line| writer.add(&line));
+                writer.skip(missing);
                 writer.write();
             }
+            writer.close();
             log.lock().drained = true;
             log.filled.notify_all();
         };
         thread::Builder::new().name("audit-log".into()).spawn(write).map(drop)
     }
 
-    /// Waits for lines. Returns them and the number dropped after them, or `None` at shutdown.
-    fn take(&self) -> Option<(VecDeque<Line>, u64)> {
-        let mut queue = self.lock();
-        while queue.lines.is_empty() {
-            if queue.ended {
-                return None;
-            }
-            queue = self.filled.wait(queue).unwrap_or_else(PoisonError::into_inner);
+    /// Waits for lines, or for the next retry. Returns them and the number dropped after them, or `None` at shutdown.
+    fn take(&self, retries: bool) -> Option<(VecDeque<Line>, u64)> {
+        let is_idle = |queue: &mut Queue| queue.lines.is_empty() && !queue.ended;
+        let mut queue = match retries {
+            true => self.wait(self.lock(), RETRY_INTERVAL, is_idle),
+            false => self.filled.wait_while(self.lock(), is_idle).unwrap_or_else(PoisonError::into_inner),
+        };
+        if queue.lines.is_empty() && queue.ended {
+            return None;
         }
-        if !queue.ended {
-            queue = self.filled.wait_timeout(queue, BATCH_DELAY).unwrap_or_else(PoisonError::into_inner).0;
-        }
+        queue = self.wait(queue, BATCH_DELAY, |queue| !queue.ended && queue.bytes < URGENT_BYTES);
         queue.bytes = 0;
         Some((std::mem::take(&mut queue.lines), std::mem::take(&mut queue.missing)))
+    }
+
+    fn wait<'a>(
+        &self,
+        queue: MutexGuard<'a, Queue>,
+        timeout: Duration,
+        condition: impl FnMut(&mut Queue) -> bool,
+    ) -> MutexGuard<'a, Queue> {
+        self.filled.wait_timeout_while(queue, timeout, condition).unwrap_or_else(PoisonError::into_inner).0
     }
 
     /// Flushes the queue and stops the writer, waiting at most [`SHUTDOWN_TIMEOUT`].
@@ -220,14 +129,7 @@ impl AuditLog {
         let mut queue = self.lock();
         queue.ended = true;
         self.filled.notify_all();
-        let until = Instant::now() + SHUTDOWN_TIMEOUT;
-        while !queue.drained
-            && let left = until.saturating_duration_since(Instant::now())
-            && !left.is_zero()
-        {
-            queue = self.filled.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
-        }
-        if !queue.drained {
+        if !self.wait(queue, SHUTDOWN_TIMEOUT, |queue| !queue.drained).drained {
             log::error!("timed out flushing the audit log; its last lines may be missing");
         }
     }
@@ -235,62 +137,6 @@ impl AuditLog {
     fn lock(&self) -> MutexGuard<'_, Queue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-struct Writer {
-    file: LogFile,
-    text: String,
-    /// Lines in `text`.
-    lines: u64,
-    /// Dropped lines before `text` that have no marker yet.
-    missing: u64,
-    /// Whether the last write failed and may have left a partial line.
-    is_torn: bool,
-}
-
-impl Writer {
-    fn add(&mut self, line: &Line) {
-        line.render(&mut self.text);
-        self.lines += 1;
-        if self.text.len() >= WRITE_BYTES {
-            self.write();
-        }
-    }
-
-    /// Writes the buffered lines, preceded by a gap marker if any were dropped.
-    fn write(&mut self) {
-        if self.missing > 0 {
-            let now = rfc3339(Duration::from_millis(clock::unix_ms()));
-            let end = if self.is_torn { "\n" } else { "" };
-            let gap = format!("{end}{{\"time\":\"{now}\",\"missing\":{}}}\n", self.missing);
-            self.text.insert_str(0, &gap);
-        }
-        if self.text.is_empty() {
-            return;
-        }
-        let written = self.file.write(&self.text);
-        let was_torn = std::mem::replace(&mut self.is_torn, written.is_err());
-        match written {
-            Ok(()) => self.missing = 0,
-            Err(error) => {
-                if !was_torn {
-                    log::error!(
-                        "failed to write the audit log; dropping lines and continuing to serve",
-                        "error" = log::Shown(error)
-                    );
-                }
-                METRICS.audit_missing(self.lines);
-                self.missing += self.lines;
-            }
-        }
-        self.lines = 0;
-        self.text.clear();
-    }
-}
-
-fn is_auth_failure(status: &Status) -> bool {
-    const AUTH_FAILURES: [Code; 2] = [Code::PermissionDenied, Code::Unauthenticated];
-    AUTH_FAILURES.iter().any(|code| *code as u32 == status.code)
 }
 
 /// Returns whether a method changes state, logs a user in or takes a snapshot.
@@ -339,6 +185,3 @@ fn is_audited(method: MethodId) -> bool {
         M::Children | M::Folders | M::Changes | M::Search | M::History | M::Numbers => false,
     }
 }
-
-#[cfg(test)]
-mod tests;

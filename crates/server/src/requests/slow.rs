@@ -13,7 +13,7 @@ use cetera_log::{self as log, quote, rfc3339};
 use cetera_net::clock;
 use cetera_proto::grpc::Code;
 use cetera_proto::services::{Method, MethodId};
-use cetera_services::summary::RequestSummary;
+use cetera_services::summary::{RequestSummary, abridged};
 use cetera_services::transport::Status;
 
 /// Per frontend thread. Suppressed requests are counted.
@@ -123,7 +123,7 @@ impl Slow {
         steps.retain(|(_, took)| !took.is_zero());
         let (client, user) = (caller.0, caller.1.unwrap_or_default());
         let request = text(summary);
-        let error = if status.code == 0 { String::new() } else { status.message.clone() };
+        let error = if status.code == 0 { String::new() } else { abridged(&status.message).to_owned() };
         if took > self.apply {
             log::warning!(
                 "apply request took too long",
@@ -208,10 +208,10 @@ fn text(summary: &RequestSummary) -> String {
         text.push_str("> ");
     }
     if summary.keys.len() > KEYS_MAX {
-        let _ = write!(text, "and {} more ", summary.keys.len() - KEYS_MAX);
+        let _ = write!(text, "and {} more ", summary.keys.len() - KEYS_MAX + summary.omitted_keys);
     }
     for (name, value) in &summary.fields {
-        let _ = write!(text, "{name}:{value:?} ");
+        let _ = write!(text, "{name}:{:?} ", abridged(value));
     }
     text.truncate(text.trim_end().len());
     text

@@ -46,6 +46,10 @@ impl NodeAccess for NodeHandle {
         NodeHandle::is_removed(self)
     }
 
+    fn is_audited(&self) -> bool {
+        self.audit_log().get().is_some()
+    }
+
     fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work) {
         NodeHandle::run_job(self, kind, ticket, work);
     }

@@ -12,6 +12,7 @@ use prost::Message as _;
 
 use super::{Browse, check_prefix, limit};
 use crate::access::{NodeAccess, WorkKind};
+use crate::budget::Category;
 use crate::caller::Caller;
 use crate::calls::Call;
 use crate::context::Context;
@@ -95,11 +96,12 @@ impl Browse {
         let rest = Arc::downgrade(&search.rest);
         // With auth enabled, read the same state that the permission check used.
         let allowed = cx.published.auth.is_enabled().then(|| cx.published.view.clone());
+        let memory = Arc::clone(&cx.memory);
         let work = move |view: &View| {
             let rest = rest.upgrade().ok_or(Error::Canceled)?;
             let view = allowed.as_ref().unwrap_or(view);
             let piece = rest.lock().unwrap_or_else(PoisonError::into_inner).piece(view);
-            Ok((view.revision(), vec![piece.encode_to_vec().into()]))
+            Ok((view.revision(), vec![memory.hold(Category::Streams, piece.encode_to_vec().into())?]))
         };
         cx.node.run_job(WorkKind::Response, cx.ticket(call), Box::new(work));
     }

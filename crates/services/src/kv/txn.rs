@@ -8,7 +8,7 @@ use cetera_state::validate::RequestLimits;
 use cetera_state::{Body, TxnRead, quota, validate};
 use prost::Message as _;
 
-use super::{Kv, Served};
+use super::{Kv, Served, screen};
 use crate::access::NodeAccess;
 use crate::caller::Caller;
 use crate::calls::Call;
@@ -19,16 +19,20 @@ use crate::service::CallResult;
 use crate::status::{Code, other};
 use crate::transport::{CallId, Status};
 
+/// A transaction of this length has too few elements to be worth reading twice.
+const UNSCREENED_BYTES_MAX: usize = 8 << 10;
+
 impl Kv {
     /// Handles Txn (TX-1 to TX-13, Q-1).
     pub(super) fn txn<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> CallResult {
+        if body.len() > UNSCREENED_BYTES_MAX
+            && let Some(result) = screen(cx, &call, &body)
+        {
+            return result;
+        }
         let mut request: TxnRequest = decode(body.clone())?;
-        let cost = quota::txn(&request);
-        if cost > 0 {
-            cx.check_disk()?;
-            if !cx.fits_quota(cost) {
-                return cx.over_quota(&call);
-            }
+        if let Some(result) = cx.reject_growth(&call, quota::txn(&request)) {
+            return result;
         }
         validate::txn(&request, &RequestLimits { max_txn_ops: cx.settings.max_txn_ops })?;
         let is_rewritten = prepare(&mut request)?;

@@ -196,6 +196,10 @@ impl AuthStore {
         self.sum.wrapping_add(fingerprint(Kind::Auth, &[u64::from(self.enabled), self.revision], b""))
     }
 
+    pub fn has_user(&self, name: &str) -> bool {
+        self.users.contains_key(name)
+    }
+
     pub(super) fn user(&self, name: &str) -> Option<&User> {
         self.users.get(name).map(|user| &**user)
     }

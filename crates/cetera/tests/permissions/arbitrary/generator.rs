@@ -42,15 +42,15 @@ const EXTREMES: [i64; 9] = [-1, -2, i64::MIN, i64::MAX, i64::MAX - 1, 1 << 31, 1
 /// None is a URL or a version, so no request changes the cluster's membership or version.
 const STRINGS: [&str; 7] = ["", "a", "b", "é\0\"", "restricted", "$2a$", "-1"];
 
-struct Field {
-    number: u32,
-    name: &'static str,
-    kind: &'static str,
-    is_list: bool,
-    is_oneof: bool,
+pub(crate) struct Field {
+    pub(crate) number: u32,
+    pub(crate) name: &'static str,
+    pub(crate) kind: &'static str,
+    pub(crate) is_list: bool,
+    pub(crate) is_oneof: bool,
 }
 
-static MESSAGES: LazyLock<HashMap<&str, Vec<Field>>> = LazyLock::new(|| {
+pub(crate) static MESSAGES: LazyLock<HashMap<&str, Vec<Field>>> = LazyLock::new(|| {
     let (mut messages, mut current) = (HashMap::<_, Vec<_>>::new(), "");
     for line in SCHEMA.lines().filter(|line| !line.starts_with(['#', 'c'])) {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
@@ -70,10 +70,14 @@ static MESSAGES: LazyLock<HashMap<&str, Vec<Field>>> = LazyLock::new(|| {
 
 /// Generates a well-formed request for `method`.
 pub(super) fn request(rng: &mut Rng, method: &Method) -> Vec<u8> {
+    message(rng, request_name(method), 0)
+}
+
+pub(crate) fn request_name(method: &Method) -> &'static str {
     let path = if method.id == MethodId::RangeStream { MethodId::Range.method().path } else { method.path };
     let declared = SCHEMA.lines().find_map(|line| line.strip_prefix(&format!("call {path} "))?.split(' ').next());
     let name = declared.or((method.service_id == ServiceId::Health).then_some("grpc.health.v1.HealthCheckRequest"));
-    message(rng, name.unwrap_or_else(|| panic!("the schema has no request for {method}")), 0)
+    name.unwrap_or_else(|| panic!("the schema has no request for {method}"))
 }
 
 fn message(rng: &mut Rng, name: &str, depth: u32) -> Vec<u8> {
@@ -135,7 +139,7 @@ pub(super) fn damage(rng: &mut Rng, request: &mut Vec<u8>) {
 }
 
 /// Builds requests that nest up to, and just beyond, the decoder's recursion limit of 100.
-pub(super) fn deeply_nested(method: &Method) -> Vec<Vec<u8>> {
+pub(crate) fn deeply_nested(method: &Method) -> Vec<Vec<u8>> {
     // An unknown group with field number 15.
     let groups = (98..=101).map(|depth| [vec![0x7b; depth], vec![0x7c; depth]].concat());
     let put = bytes_field(2, &bytes_field(2, &bytes_field(1, b"m/nested")));

@@ -203,7 +203,7 @@ fn valid_requests_and_http1_are_unchanged() {
         for size in [1, 7, 1_000] {
             assert_eq!(normalize(&input, size), input);
         }
-        assert_eq!(Normalizer::default().push(&input), input.len(), "nothing is copied");
+        assert_eq!(Normalizer::default().push(&input, true), input.len(), "nothing is copied");
     }
 }
 
@@ -217,9 +217,9 @@ async fn malformed_or_excessive_blocks_close_the_connection() {
     assert_eq!(served(&interrupted).await, (Vec::new(), true));
 
     let mut normalizer = Normalizer::default();
-    normalizer.push(&[PREFACE, &frame(HEADERS, 0, 1, START)].concat());
+    normalizer.push(&[PREFACE, &frame(HEADERS, 0, 1, START)].concat(), true);
     let more = frame(CONTINUATION, 0, 1, &[0x82; FRAME_BYTES_MAX]);
-    (0..HEADER_LIST_BYTES_MAX as usize / FRAME_BYTES_MAX).for_each(|_| _ = normalizer.push(&more));
+    (0..HEADER_LIST_BYTES_MAX as usize / FRAME_BYTES_MAX).for_each(|_| _ = normalizer.push(&more, true));
     assert!(normalizer.open.is_none() && normalizer.output == STRAY_CONTINUATION[..]);
 }
 

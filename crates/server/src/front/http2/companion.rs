@@ -1,12 +1,12 @@
 //! Drives a call with streaming, fragmented or large messages on its own task.
 
-use cetera_services::limits;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use cetera_proto::services::Kind;
 use cetera_services::status::{Code, other};
 use cetera_services::transport::{CallId, Status};
 use h2::RecvStream;
@@ -116,10 +116,8 @@ impl Companion {
             }
         }
         // Backpressure: stop reading requests while the client is not reading responses.
-        if !over_budget {
-            self.read(cx);
-        }
-        if !self.count_unread(over_budget) {
+        let is_blocked = over_budget || !self.read(cx);
+        if !self.count_unread(is_blocked) {
             let message = "too many requests are waiting for clients to read earlier responses".to_string();
             self.frontend.reject(self.call, other(Code::ResourceExhausted, message));
             return Poll::Ready(());
@@ -140,7 +138,7 @@ impl Companion {
         let thread_total = self.frontend.unread.get() - self.unread + unread;
         self.frontend.unread.set(thread_total);
         self.unread = unread;
-        unread == 0 || thread_total <= limits::UNREAD_BYTES_MAX
+        unread <= CALL_BYTES || thread_total <= self.frontend.ledger.unread_bytes_max()
     }
 
     /// Passes on the messages that `chunk` completes. Fails if the connection has no room for a large message.
@@ -163,21 +161,29 @@ impl Companion {
         }
     }
 
-    fn read(&mut self, cx: &mut Context<'_>) {
+    /// Returns false if it has left input unread until the services catch up.
+    fn read(&mut self, cx: &mut Context<'_>) -> bool {
         for _ in 0..READS_PER_TURN {
-            let Some(body) = &mut self.body else { return };
+            let Some(body) = &mut self.body else { return true };
+            if self.frontend.is_backlogged()
+                && self.frontend.with(self.call, |call| call.method.kind) == Some(Kind::Bidi)
+                && body.flow_control().used_capacity() > CALL_BYTES
+            {
+                cx.waker().wake_by_ref();
+                return false;
+            }
             match body.poll_data(cx) {
-                Poll::Pending => return,
+                Poll::Pending => return true,
                 Poll::Ready(Some(Ok(chunk))) => {
                     let _ = body.flow_control().release_capacity(chunk.len());
                     if let Err(status) = self.receive(chunk) {
                         self.frontend.reject(self.call, status);
-                        return;
+                        return true;
                     }
                 }
                 Poll::Ready(Some(Err(_))) => {
                     self.frontend.cancel(self.call);
-                    return;
+                    return true;
                 }
                 Poll::Ready(None) => {
                     self.body = None;
@@ -187,10 +193,11 @@ impl Companion {
                         let message = "unexpected EOF".to_string();
                         self.frontend.reject(self.call, other(Code::Internal, message));
                     }
-                    return;
+                    return true;
                 }
             }
         }
         cx.waker().wake_by_ref();
+        true
     }
 }

@@ -27,6 +27,8 @@ use crate::front::ledger::{Account, Payload, Purpose};
 const UNSENT_SHARE_BYTES: usize = 1 << 20;
 /// The approximate memory of a request with a small response.
 const REQUEST_BYTES: usize = 32 << 10;
+/// The memory of a header, apart from its text.
+const FIELD_BYTES: usize = 96;
 /// Interval between counts of a request's unread bytes.
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -44,7 +46,9 @@ impl Pages {
     /// Serves one request until its response is sent or its client resets the stream.
     pub(super) async fn serve(self: Rc<Self>, request: Request<RecvStream>, mut respond: SendResponse<Payload>) {
         let mut charge = self.account.charge(Purpose::Subscribed, 0);
-        if self.unsent.get() >= limits::HTTP_OUTPUT_BYTES_MAX || !charge.try_resize(REQUEST_BYTES) {
+        let headers = request.headers().iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
+        let bytes = REQUEST_BYTES.max(2 * headers.sum::<usize>());
+        if self.unsent.get() >= limits::HTTP_OUTPUT_BYTES_MAX || !charge.try_resize(bytes) {
             return respond.send_reset(Reason::REFUSED_STREAM);
         }
         let (mut head, body) = request.into_parts();
@@ -146,7 +150,7 @@ impl Pages {
         while !body.borrow().is_end_stream() {
             let len = body.borrow_mut().flow_control().used_capacity();
             let _unread = Counted::new(&self.frontend.unread, len);
-            if len > 0 && self.frontend.unread.get() > limits::UNREAD_BYTES_MAX {
+            if len > 0 && self.frontend.unread.get() > self.frontend.ledger.unread_bytes_max() {
                 return None;
             }
             tokio::time::sleep(RECOUNT_INTERVAL).await;

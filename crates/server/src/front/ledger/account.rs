@@ -80,6 +80,11 @@ impl Account {
             || held <= limits::CONNECTION_BYTES_MIN && used <= allowance / 2
     }
 
+    /// Works like [`Account::admits`] for a decoded request, which must fit the memory limit even if it is alone.
+    pub(crate) fn affords(&self, purpose: Purpose, bytes: usize) -> bool {
+        bytes <= self.ledger.budget.request_bytes_max() && self.admits(purpose, bytes)
+    }
+
     /// Evicts the connection if it alone holds more than the allowance. This bounds responses that cannot be rejected.
     pub(crate) fn evict_if_overdrawn(&self, purpose: Purpose) {
         if self.held(purpose) > self.ledger.budget.allowance(purpose.category()) + limits::RESERVE_BYTES {

@@ -59,16 +59,7 @@ impl Requests {
     /// Fails if the client has disconnected, if there is no room for the chunk, or if the client stalls while memory is
     /// short.
     async fn next_chunk(&mut self) -> Result<Option<Bytes>, Status> {
-        let account = self.partial.account();
-        let next = {
-            let mut next = pin!(self.body.next());
-            poll_fn(|cx| {
-                account.wake_on_eviction(cx.waker());
-                if account.is_evicted() { Poll::Ready(None) } else { next.as_mut().poll(cx).map(Some) }
-            })
-            .await
-        };
-        match next {
+        match self.next_unless_evicted().await {
             Some(None) => return Ok(None),
             Some(Some(Err(error))) => return Err(Status::new(Code::Canceled as u32, error)),
             Some(Some(Ok(chunk))) if self.partial.try_resize(self.partial.bytes() + request_bytes(chunk.len())) => {
@@ -84,20 +75,32 @@ impl Requests {
         Err(Status::new(status.code, status.message))
     }
 
+    async fn next_unless_evicted(&mut self) -> Option<Option<Result<Bytes, String>>> {
+        let (account, mut next) = (self.partial.account(), pin!(self.body.next()));
+        poll_fn(|cx| {
+            account.wake_on_eviction(cx.waker());
+            if account.is_evicted() { Poll::Ready(None) } else { next.as_mut().poll(cx).map(Some) }
+        })
+        .await
+    }
+
     /// Frees the buffered input.
     fn discard(&mut self) {
         self.values = Values::new(0);
         self.partial.resize(0);
     }
 
-    pub(super) async fn drain(&mut self) {
+    /// Discards the rest of the body, while the caller holds `held_bytes` of it.
+    pub(super) async fn drain(&mut self, held_bytes: usize) {
         self.discard();
+        self.partial.resize(held_bytes);
         let mut bytes = 0;
         while !self.ended && bytes < DRAINED_BYTES_MAX {
-            match self.body.next().await {
-                Some(Ok(chunk)) => bytes += chunk.len(),
+            match self.next_unless_evicted().await {
+                Some(Some(Ok(chunk))) => bytes += chunk.len(),
                 _ => self.ended = true,
             }
         }
+        self.partial.resize(0);
     }
 }

@@ -105,7 +105,7 @@ impl Services for Parts {
                 Inbound::Cancel { call } => {
                     self.shared.canceled.fetch_add(usize::from(self.unsent.remove(&call).is_some()), SeqCst);
                 }
-                Inbound::Message { .. } | Inbound::HalfClose { .. } => {}
+                Inbound::Message { .. } | Inbound::Unaffordable { .. } | Inbound::HalfClose { .. } => {}
             }
         }
     }

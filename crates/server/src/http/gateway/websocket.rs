@@ -4,6 +4,7 @@
 //! message is read only after the call has accepted the previous one, and the call pauses while the client does not
 //! read. A large response is one message in several frames.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
@@ -24,10 +25,12 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 
+use super::metered::Metered;
 use super::output::{Chunk, Output};
 use super::{call_metadata, error_response, value_max};
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, RequestBody, full};
+use crate::front::ledger::Purpose;
 use crate::front::local::LocalCall;
 use crate::http::Page;
 
@@ -72,9 +75,11 @@ pub(in crate::http) fn respond(
         let _guard = poll_fn(|cx| Poll::Ready(frontend.register_connection(cx.waker()))).await;
         let value_max = value_max(&frontend);
         let config = WebSocketConfig::default().max_message_size(Some(value_max)).max_frame_size(Some(value_max));
-        let socket = WebSocketStream::from_raw_socket(TokioIo::new(io), Role::Server, Some(config)).await;
+        let (pending, charge) = (Rc::default(), frontend.ledger.open().charge(Purpose::Subscribed, 0));
+        let io = Metered { io: TokioIo::new(io), pending: Rc::clone(&pending), charge };
+        let socket = WebSocketStream::from_raw_socket(io, Role::Server, Some(config)).await;
         let opened = frontend.open_local(call.method(), metadata, None);
-        run_session(opened, call, socket, Values::new(value_max)).await;
+        run_session(opened, call, socket, Values::new(value_max), &pending).await;
     });
     response
 }
@@ -94,7 +99,7 @@ pub(in crate::http) fn cookie_of(headers: &HeaderMap) -> Option<Bytes> {
     Some(Bytes::copy_from_slice(unquoted.unwrap_or(token)))
 }
 
-async fn run_session<S>(opened: LocalCall, call: Call, socket: S, values: Values)
+async fn run_session<S>(opened: LocalCall, call: Call, socket: S, values: Values, pending: &Cell<usize>)
 where
     S: Stream<Item = Result<Message, SocketError>> + Sink<Message, Error = SocketError>,
 {
@@ -103,7 +108,7 @@ where
     let mut output = Output::new(Rc::clone(&opened), call);
     let abort = output.abort();
     let ended = {
-        let receiving = pin!(receive_requests(&opened, call, &mut source, values));
+        let receiving = pin!(receive_requests(&opened, call, &mut source, values, pending));
         let sending = pin!(send_responses(&mut output, &mut sink));
         match select(select(receiving, sending), pin!(abort.triggered())).await {
             Either::Left((ended, _)) => ended.factor_first().0,
@@ -139,6 +144,7 @@ async fn receive_requests(
     call: Call,
     source: &mut (impl Stream<Item = Result<Message, SocketError>> + Unpin),
     mut values: Values,
+    pending: &Cell<usize>,
 ) -> End {
     let mut accepts_more = true;
     while let Some(Ok(message)) = source.next().await {
@@ -154,6 +160,7 @@ async fn receive_requests(
                 Ok(None) => break,
                 Err(status) => return End::Failed(status),
             };
+            pending.set(0);
             // `send_responses` reports the call's status.
             accepts_more = opened.send(request.into()).await.is_ok() && call.method().kind == Kind::Bidi;
             if !accepts_more {

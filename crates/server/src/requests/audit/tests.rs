@@ -2,6 +2,7 @@
 
 use cetera_proto::etcdserverpb::{DeleteRangeResponse, ResponseHeader};
 use cetera_services::status::too_long;
+use cetera_services::summary::RequestSummary;
 use cetera_services::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, Services};
 use prost::Message as _;
 
@@ -47,4 +48,16 @@ fn a_write_is_logged_when_its_response_starts() {
 fn a_write_with_an_oversized_response_is_logged_as_executed() {
     let line = line_after(|call| Outbound::Finish { call, status: too_long(1 << 31) });
     assert!(line.contains("ResourceExhausted") && line.ends_with("\"executed\":true}\n"), "{line}");
+}
+
+#[test]
+fn a_flood_of_denials_leaves_room_for_changes_and_is_counted_before_them() {
+    let (audit, denials) = (AuditLog::new(false), 100_000);
+    (0..denials).for_each(|_| audit.add(Line::of_page(None, "/", "denied")));
+    let summary = RequestSummary::default().keys("put", vec![b'k'; 2 * QUEUE_BYTES_MAX].into(), Default::default());
+    let record = crate::requests::RequestRecord { may_run: true, ..Default::default() };
+    audit.add(Line::of_call(MethodId::Put.method(), &record, summary, Some(&cetera_services::status::ok())));
+    let (lines, missing) = audit.take(false).expect("the log is open");
+    let change = lines.back().filter(|line| line.is_change).expect("the change is queued");
+    assert_eq!((change.missing_before + lines.len() as u64 - 1, missing), (denials, 0));
 }

@@ -53,7 +53,7 @@ impl Runbook {
             let (members, may_bootstrap, was_removed) = (Vec::new(), true, false);
             let plan = Plan { members, own, cluster_id: 0, token, may_bootstrap, was_removed, election_ms };
             let max_learners = self.rng.pick(&[1, 1, 2]);
-            let policy = Policy { is_auto: true, token, verifies_peers: false, max_learners };
+            let policy = Policy { is_auto: true, token, max_learners, ..Policy::default() };
             let restores = self.rng.chance(500);
             self.host(machine).auto =
                 Some(Auto { plan, policy, restores, creates: false, crash_next_creation: None, shell: None });
