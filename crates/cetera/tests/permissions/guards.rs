@@ -199,8 +199,10 @@ impl Run {
             let text = std::fs::read_to_string(self.dir.path().join("audit.log")).expect("the log exists");
             if text.ends_with('\n') && text.contains(key) { Ok(text) } else { Err(text.len()) }
         });
-        text.lines()
-            .take_while(|line| !line.contains(key))
+        let lines = text.lines().take_while(|line| !line.contains(key));
+        // Leases expire at any time.
+        lines
+            .filter(|line| !line.contains("lease-expiry"))
             .map(|line| serde_json::from_str(line).expect("JSON"))
             .collect()
     }

@@ -12,7 +12,7 @@ use cetera_testbed::process::Place;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::requests::expensive;
+use super::requests::{Request, expensive};
 use super::{call_grpc, call_json};
 use crate::deployment::{Deployment, POLL};
 use crate::wire::{Client, Security, bytes_field, int_field};
@@ -35,7 +35,11 @@ fn requests() -> Vec<Encoded> {
     let mut all = Vec::new();
     for method in methods {
         let call = cetera_json_api::calls().find(|call| call.method().id == method.id).expect("it has a route");
-        let large = expensive(method, 1_400 << 10).into_iter().filter(|it| it.body.len() > 512 << 10);
+        // A list of a quarter of a million elements is as expensive as any, and faster to check in a debug build.
+        let is_list = |request: &Request| !request.what.starts_with("a long");
+        let lists = expensive(method, 500 << 10).into_iter().filter(|it| has_lists(method.id) && is_list(it));
+        let long = expensive(method, 1_400 << 10).into_iter().filter(|it| !is_list(it));
+        let large = lists.chain(long).filter(|it| it.body.len() > 200 << 10);
         // These are accepted if they arrive alone.
         let legal = expensive(method, 100 << 10).into_iter().filter(|it| it.elements > 0);
         all.extend(large.chain(legal).map(|it| (method.id, it.body.clone(), call.shown(&it.body))));
