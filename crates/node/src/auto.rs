@@ -27,6 +27,6 @@ mod tests;
 pub use self::admission::{JoinReply, Outcome, Policy, are_secure};
 pub use self::applicant::{Applicant, Joined, Plan, Step};
 pub use self::learners::is_automatic;
-pub use self::report::{Listed, Phase, Report, Silence, Survey};
+pub use self::report::{Exposure, Listed, Phase, Report, Silence, Survey};
 pub use self::review::{ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_safe_to_be_ready, review};
 pub use self::status::Status;

@@ -23,7 +23,7 @@ use cetera_config::{found, urls};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::Unarchived;
-use cetera_node::auto::{Policy, check_identity};
+use cetera_node::auto::{Exposure, Policy, check_identity};
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Report, Start};
 use cetera_node::snapshot::SnapshotReceiver;
@@ -160,6 +160,8 @@ pub(crate) fn start_with(
             token: Policy::hash_token(&config.initial_cluster_token),
             verifies_peers: config.verifies_peers(),
             verifies_clients: config.verifies_clients(),
+            peer_exposure: exposure(&config.listen_peer),
+            client_exposure: exposure(config.listen_client.iter().chain(&config.listen_client_http)),
             max_learners: config.max_learners,
         },
         backlog_bytes: crate::memory::backlog_bytes(config.memory_limit),
@@ -391,6 +393,14 @@ fn log_recovery(report: &Report, dir: &Path) {
         "last-term" = report.last.0,
         "last-index" = report.last.1,
     );
+}
+
+fn exposure<'a>(listeners: impl IntoIterator<Item = &'a cetera_config::Url>) -> Exposure {
+    let plain = listeners.into_iter().filter(|url| !url.is_secure());
+    plain
+        .map(|url| if url.is_unix() || url.is_loopback() { Exposure::Host } else { Exposure::Network })
+        .max()
+        .unwrap_or_default()
 }
 
 #[cfg(test)]

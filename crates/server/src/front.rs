@@ -173,16 +173,14 @@ impl Frontend {
             return;
         }
         let (body, elements) = inspect_request(method, body);
-        let decoded = Some(decoded_bytes(method, body.len(), elements)).filter(|bytes| open.affords(*bytes));
-        inner.queue_charges.extend(open.received(body.len(), decoded.unwrap_or(0)));
+        let bytes = decoded_bytes(method, body.len(), elements);
+        let fits = open.affords(bytes);
+        inner.queue_charges.extend(open.received(body.len(), if fits { bytes } else { 0 }));
         if let Some(record) = &mut open.record {
-            let kept = self.observer.request(method, record, &body, decoded.is_some());
+            let kept = self.observer.request(method, record, &body, fits);
             open.keep(kept);
         }
-        inner.push(match decoded {
-            Some(_) => Inbound::Message { call, body },
-            None => Inbound::Unaffordable { call, body },
-        });
+        inner.push(if fits { Inbound::Message { call, body } } else { Inbound::Unaffordable { call, bytes, body } });
     }
 
     /// Returns whether so many messages wait for the services that streams should hold back further ones.
@@ -384,6 +382,11 @@ impl Frontend {
                 Outbound::Identified { user, .. } => {
                     if let Some(record) = inner.calls.get(call).and_then(|open| open.record.as_mut()) {
                         record.identify(user);
+                    }
+                }
+                Outbound::Queued { key, lease, is_waiting, .. } => {
+                    if let Some(Call { method, record: Some(record), .. }) = inner.calls.get(call) {
+                        self.observer.on_queued(method, record, (key, lease), is_waiting);
                     }
                 }
                 Outbound::Finish { status, .. } => {

@@ -105,7 +105,7 @@ impl Member {
         let listeners = parts::bind(&config, client_tls.as_ref())?;
         let peer_listeners = parts::bind_peers(&config)?;
         let tls = parts::peer_tls(&config)?;
-        let audit = parts::start_audit_log(&config)?;
+        let audit = parts::open_audit_log(&config)?;
         let handle = PeersHandle::default();
         // Serve the metrics port even while the member waits for its cluster.
         let (metrics_listeners, clients): (Vec<_>, Vec<_>) =
@@ -130,6 +130,8 @@ impl Member {
         } else {
             (bootstrap::start(&config, machine, handle.clone())?, None)
         };
+        let audit = audit.map(|(writer, reads)| AuditLog::start(writer, reads)).transpose();
+        let audit = audit.map_err(|error| format!("cannot start the audit log's thread: {error}"))?;
         if let Some(audit) = &audit {
             running.handle.audit_log().get_or_init(|| Arc::clone(audit));
         }

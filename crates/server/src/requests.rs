@@ -18,9 +18,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_proto::services::{Method, MethodId, ServiceId};
-use cetera_services::status::{Code, is_denial};
+use cetera_services::status::may_have_run;
 use cetera_services::summary::{self, RequestSummary};
 use cetera_services::transport::{CallMetadata, PeerIdentity, Status};
+use cetera_state::auth::AuthStore;
 use prost::encoding::decode_varint;
 
 use self::audit::{AuditLog, Line};
@@ -37,14 +38,14 @@ pub(crate) type UserLookup = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<A
 /// The request logs of one frontend thread. The default logs nothing.
 pub(crate) struct RequestObserver {
     pub(crate) users: UserLookup,
-    pub(crate) is_user: Box<dyn Fn(&str) -> bool>,
+    pub(crate) auth: Box<dyn Fn() -> Arc<AuthStore>>,
     pub(crate) slow: Option<Slow>,
     pub(crate) audit: Option<Arc<AuditLog>>,
 }
 
 impl Default for RequestObserver {
     fn default() -> Self {
-        RequestObserver { users: Box::new(|_, _| None), is_user: Box::new(|_| false), slow: None, audit: None }
+        RequestObserver { users: Box::new(|_, _| None), auth: Box::new(Arc::default), slow: None, audit: None }
     }
 }
 
@@ -56,8 +57,10 @@ pub(crate) struct RequestRecord {
     token: Option<Bytes>,
     /// The request, once it has arrived. A long one is trimmed by [`summary::trim_request`].
     request: Option<Box<[u8]>>,
-    /// False if the request was refused for lack of memory.
+    /// False once it is certain that the call changes nothing.
     may_run: bool,
+    /// Whether the call has a line that says that it waits.
+    is_waiting: bool,
     /// The keys and IDs that the server has chosen.
     chosen: RequestSummary,
     /// From the response header.
@@ -143,6 +146,21 @@ impl RequestObserver {
         }
     }
 
+    /// Records the key of a lock or a candidate. If the call must wait, the key gets its line now.
+    pub(crate) fn on_queued(
+        &self,
+        method: &'static Method,
+        record: &mut RequestRecord,
+        (key, lease): (Bytes, i64),
+        is_waiting: bool,
+    ) {
+        record.chosen = RequestSummary::default().leased(lease).keys("put", key, Bytes::new());
+        if let Some(audit) = self.audit.as_ref().filter(|_| is_waiting && !record.is_waiting) {
+            record.is_waiting = true;
+            audit.add(Line::of_call(method, record, record.chosen.clone(), None));
+        }
+    }
+
     pub(crate) fn denied(&self, peer: Option<Arc<PeerIdentity>>, path: &str, reason: &str) {
         if let Some(audit) = &self.audit {
             audit.add(Line::of_page(peer, path, reason));
@@ -165,14 +183,18 @@ impl RequestObserver {
         if slow.is_none() && audit.is_none() {
             return;
         }
-        let may_have_run = record.may_run && may_have_run(status);
-        let mut summary = record.summary(method, audit.is_some() && may_have_run);
+        let auth = (self.auth)();
+        record.user = record.user.take().or_else(|| self.user(&record.peer, &record.token));
+        let is_anonymous = status.code != 0 && record.user.is_none() && auth.is_enabled();
+        // A status without a message is the frontend's, which does not know what the services have done.
+        record.may_run &= !is_anonymous && (status.message.is_empty() || may_have_run(status));
+        let mut summary = record.summary(method, audit.is_some() && record.may_run);
         let is_failed_login = method.id == MethodId::Authenticate && status.code != 0;
-        if is_failed_login || !may_have_run && method.service_id == ServiceId::Auth && method.id != MethodId::UserAdd {
-            let names = summary.fields.iter_mut().filter(|(field, name)| *field == "name" && !(self.is_user)(name));
+        if is_failed_login || !record.may_run && method.service_id == ServiceId::Auth && method.id != MethodId::UserAdd
+        {
+            let names = summary.fields.iter_mut().filter(|(field, name)| *field == "name" && !auth.has_user(name));
             names.for_each(|(_, name)| summary::UNKNOWN_USER.clone_into(name));
         }
-        record.user = record.user.take().or_else(|| self.user(&record.peer, &record.token));
         if let Some(slow) = slow {
             slow.report(method, (record.address(), record.user.as_deref()), &summary, status, took);
         }
@@ -184,20 +206,13 @@ impl RequestObserver {
     }
 }
 
-/// Returns false if a call with this status has certainly changed nothing.
-fn may_have_run(status: &Status) -> bool {
-    use Code as C;
-    let rejections = [C::InvalidArgument, C::NotFound, C::FailedPrecondition, C::OutOfRange, C::Unimplemented];
-    !is_denial(status) && !rejections.contains(&C::from_number(status.code))
-}
-
 impl RequestRecord {
     /// Extracts the revision, a transaction's `succeeded` flag and the server's choices from the first response.
     pub(crate) fn on_response(&mut self, method: &Method, slices: &[Bytes]) {
         if self.revision != 0 {
             return;
         }
-        self.chosen = summary::summarize_response(method, slices);
+        self.chosen.merge(summary::summarize_response(method, slices));
         let mut start = [0; 64];
         let mut len = 0;
         for byte in slices.iter().flatten().take(start.len()) {

@@ -138,6 +138,18 @@ impl Budget {
         other(Code::Unavailable, format!("etcdserver: not enough memory for this request ({limit}); retry later"))
     }
 
+    /// Works like [`Budget::exhausted`] for a decoded request. The error is final if no retry could succeed.
+    pub(crate) fn refusal(&self, bytes: usize) -> Status {
+        let retryable = self.exhausted();
+        let Some(limit) = self.limit().filter(|limit| bytes > limit / limits::REQUESTS_DIVISOR / 2) else {
+            return retryable;
+        };
+        let remedy = "split it, or raise the limit";
+        let text =
+            format!("etcdserver: this request needs too much memory (--memory-limit is {}); {remedy}", Size(limit));
+        other(Code::ResourceExhausted, text)
+    }
+
     pub fn rejections(&self) -> u64 {
         self.rejections.load(Relaxed)
     }
@@ -236,5 +248,6 @@ mod tests {
         let status = budget.exhausted();
         assert!(status.code == 14 && status.message.contains("--memory-limit is 512MiB"), "{status:?}");
         assert_eq!(budget.rejections(), 1);
+        assert_eq!([128 * MIB, 129 * MIB].map(|bytes| budget.refusal(bytes).code), [14, 8]);
     }
 }

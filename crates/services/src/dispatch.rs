@@ -201,7 +201,7 @@ impl<N: NodeAccess> RpcServices<N> {
 
     /// Ends an RPC whose request cannot be decoded for lack of memory. An error that a retry would not cure comes
     /// first.
-    fn refuse(&mut self, id: CallId, body: &Bytes) {
+    fn refuse(&mut self, id: CallId, body: &Bytes, bytes: usize) {
         self.keep_opened();
         let call = match self.cx.calls.get(&id) {
             Some(State::Opened(call)) => Some(call.clone()),
@@ -213,7 +213,7 @@ impl<N: NodeAccess> RpcServices<N> {
             Ok(()) => (call.method.id == MethodId::Txn).then(|| kv::screen(&mut self.cx, &call, body))?,
             Err(error) => Some(Err(error.into())),
         });
-        if let Err(status) = result.unwrap_or_else(|| Err(self.cx.memory.exhausted())) {
+        if let Err(status) = result.unwrap_or_else(|| Err(self.cx.memory.refusal(bytes))) {
             self.cx.finish(id, status);
         }
     }
@@ -402,7 +402,7 @@ impl<N: NodeAccess> Services for RpcServices<N> {
                 Inbound::HalfClose { call } => self.half_close(call),
                 Inbound::Cancel { call } => self.cancel(call),
                 Inbound::Drained { call } => self.drained(call),
-                Inbound::Unaffordable { call, body } => self.refuse(call, &body),
+                Inbound::Unaffordable { call, body, bytes } => self.refuse(call, &body, bytes),
             }
         }
         self.keep_opened();

@@ -221,6 +221,18 @@ pub fn is_denial(status: &Status) -> bool {
         || denials.iter().any(|error| error.row().1 == status.message)
 }
 
+/// Returns false if the services have ended a call with a status that shows that it has changed nothing.
+pub fn may_have_run(status: &Status) -> bool {
+    use Code as C;
+    let rejections = [C::InvalidArgument, C::NotFound, C::FailedPrecondition, C::OutOfRange, C::ResourceExhausted];
+    let is_rejection = |code: u32| rejections.iter().any(|rejection| *rejection as u32 == code);
+    // Locks and elections report etcd's errors as `Unknown`.
+    let original =
+        || Error::ALL.iter().find(|(_, it)| it.row().1 == status.message).map(|(_, it)| Status::from(*it).code);
+    let code = (status.code == C::Unknown as u32).then(original).flatten().unwrap_or(status.code);
+    is_too_long(status) || !is_rejection(code) && !is_denial(status)
+}
+
 const TOO_LONG: &str = "grpc: trying to send message larger than max";
 
 /// Returns grpc-go's status for a response of `len` bytes that exceeds the message size limit.

@@ -70,7 +70,8 @@ impl RequestSummary {
         self.field(name, format_args!("{id:x}"))
     }
 
-    fn leased(self, lease: i64) -> Self {
+    /// Adds a lease, unless it is 0.
+    pub fn leased(self, lease: i64) -> Self {
         if lease == 0 { self } else { self.id("lease", lease as u64) }
     }
 
@@ -161,23 +162,13 @@ pub fn summarize_within(method: &Method, body: Bytes, keys_max: usize) -> Reques
     read.map(|()| summary).unwrap_or_default()
 }
 
-/// Returns the keys and IDs that the server has chosen for a request.
+/// Returns the IDs that the server has chosen for a request.
 pub fn summarize_response(method: &Method, slices: &[Bytes]) -> RequestSummary {
     let (summary, body) = (RequestSummary::default(), || Bytes::from(slices.concat()));
-    // The key of a lock or a candidate ends in its lease.
-    let queued = |summary: RequestSummary, key: Bytes| {
-        let lease = key.rsplit(|byte| *byte == b'/').next().and_then(|id| std::str::from_utf8(id).ok());
-        let lease = lease.and_then(|id| i64::from_str_radix(id, 16).ok());
-        summary.leased(lease.unwrap_or(0)).keys("put", key, Bytes::new())
-    };
     let read = match method.id {
         MethodId::LeaseGrant => pb::LeaseGrantResponse::decode(body()).map(|it| summary.leased(it.id)),
         MethodId::MemberAdd => {
             pb::MemberAddResponse::decode(body()).map(|it| summary.id("member", it.member.unwrap_or_default().id))
-        }
-        MethodId::Lock => v3lockpb::LockResponse::decode(body()).map(|it| queued(summary, it.key)),
-        MethodId::Campaign => {
-            v3electionpb::CampaignResponse::decode(body()).map(|it| queued(summary, it.leader.unwrap_or_default().key))
         }
         _ => Ok(summary),
     };

@@ -131,7 +131,7 @@ impl<S: Services> MemoryFrontend<S> {
                         response.messages.push(message);
                     }
                 }
-                Outbound::Rejected { .. } | Outbound::Identified { .. } => {}
+                Outbound::Rejected { .. } | Outbound::Identified { .. } | Outbound::Queued { .. } => {}
                 Outbound::Finish { call, status } | Outbound::Refused { call, status } => {
                     let response = self.responses.get_mut(&call).expect("services only end open RPCs");
                     assert!(response.status.is_none(), "{call:?} ended twice");

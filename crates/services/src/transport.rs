@@ -81,6 +81,8 @@ pub enum Inbound {
     /// Takes the place of a `Message` if there is no memory to decode it. The services must end the RPC.
     Unaffordable {
         call: CallId,
+        /// The estimated memory for decoding it.
+        bytes: usize,
         body: Bytes,
     },
 }
@@ -131,6 +133,13 @@ pub enum Outbound {
         call: CallId,
         user: Arc<str>,
     },
+    /// Names the key of a lock or a candidate for the audit log: before it is put, and whenever the RPC starts to wait.
+    Queued {
+        call: CallId,
+        key: Bytes,
+        lease: i64,
+        is_waiting: bool,
+    },
 }
 
 impl Outbound {
@@ -141,6 +150,7 @@ impl Outbound {
             | Outbound::Part { call, .. }
             | Outbound::Rejected { call, .. }
             | Outbound::Identified { call, .. }
+            | Outbound::Queued { call, .. }
             | Outbound::Finish { call, .. }
             | Outbound::Refused { call, .. } => *call,
         }

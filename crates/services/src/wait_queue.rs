@@ -38,10 +38,12 @@ use crate::context::Context;
 use crate::context::internal::CallOutput;
 use crate::log::{Level, LogLine};
 use crate::status::{Code, Error, other};
-use crate::transport::{CallId, Status};
+use crate::transport::{CallId, Outbound, Status};
 
 /// TTL in seconds of the lease granted to a request that has none (`concurrency.defaultSessionTTL`).
 const SESSION_TTL: i64 = 60;
+/// How often the name occurs in the transaction that puts a key.
+const NAME_COPIES: usize = 7;
 /// Memory limit for pending cleanup requests. Beyond it, abandoned keys remain until their leases expire.
 const CLEANUP_BYTES_MAX: usize = 16 << 20;
 /// Estimated overhead of one pending cleanup request, in addition to its encoded size.
@@ -159,6 +161,12 @@ impl WaitQueue {
 
     pub(crate) fn join<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, params: JoinParams<'_>) {
         let is_own_lease = params.lease == 0;
+        if params.name.len() * NAME_COPIES > cx.settings.max_request_bytes {
+            // Fail as the grant and the transaction would, without building the transaction.
+            let login = cx.check(&call.caller, Requirement::Login).err();
+            let error = login.filter(|error| is_own_lease || *error == Error::InvalidAuthToken);
+            return cx.finish(call.id, Status::from(error.unwrap_or(Error::RequestTooLarge)).without_code());
+        }
         let lease = if is_own_lease { cx.settings.ids.next_lease_id() } else { params.lease };
         let prefix = prefix_of(params.name);
         let sign = if lease < 0 { "-" } else { "" };
@@ -175,6 +183,7 @@ impl WaitQueue {
         };
         cx.bind_to_user(&mut waiter.caller);
         cx.stream(call.id, self.service);
+        waiter.audit(cx, call.id);
         waiter.internal_call = if is_own_lease {
             let grant = LeaseGrantRequest { ttl: SESSION_TTL, id: lease };
             cx.call_internal(self.service, MethodId::LeaseGrant, &waiter.caller, [grant.encode_to_vec().into()])
@@ -205,6 +214,9 @@ impl WaitQueue {
             (Ok(()), CallOutput::End(status)) => Err(Some(status)),
         };
         if waiter.internal_call != internal_call {
+            if matches!(waiter.stage, Stage::Watching(_)) {
+                waiter.audit(cx, call);
+            }
             self.client_calls.remove(&internal_call);
             self.client_calls.insert(waiter.internal_call, call);
         }
@@ -316,6 +328,13 @@ impl WaitQueue {
 type Step = Result<Option<Acquisition>, Option<Status>>;
 
 impl Waiter {
+    fn audit<N: NodeAccess>(&self, cx: &mut Context<N>, call: CallId) {
+        if cx.node.is_audited() {
+            let is_waiting = matches!(self.stage, Stage::Watching(_));
+            cx.out.push(Outbound::Queued { call, key: self.key.clone(), lease: self.lease, is_waiting });
+        }
+    }
+
     /// Checks that a queued waiter's user could still join the queue. The reads that it makes while it waits would not
     /// reveal a lost write permission.
     fn check_permissions<N: NodeAccess>(&self, cx: &Context<N>) -> Result<(), Error> {

@@ -147,6 +147,11 @@ fn a_deletion_can_be_traced_through_its_lease() {
     let lock = await_line(&log, &["Lock/Lock"]);
     assert_eq!(lock["keys"][0]["put"], format!("job/{}", lock["lease"].as_str().expect("a lease")));
 
+    let mut waiter = TcpStream::connect(place.client.trim_start_matches("http://")).expect("served");
+    let body = json!({"name": base64("job"), "lease": granted["ID"]}).to_string();
+    write!(waiter, "POST /v3/lock/lock HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).expect("sent");
+    assert_eq!(await_line(&log, &[&format!("job/{lease}")])["result"], Value::Null);
+
     post(&place.client, "/v3/lease/grant", "", &json!({"ID": 255, "TTL": 1}));
     assert_eq!(await_line(&log, &["lease-expiry"])["lease"], "ff");
 }
@@ -170,6 +175,8 @@ fn the_logs_are_private_and_show_no_password_in_a_name() {
     enable_auth(&place);
     post(&place.client, "/v3/auth/authenticate", "", &json!({"name": "root:hidden", "password": "other"}));
     assert_eq!(await_line(&log, &["Authenticate"])["name"], "<unknown user>");
+    post(&place.client, "/v3/lock/lock", "", &json!({"name": base64(&"n".repeat(1 << 20)), "lease": 1}));
+    assert_eq!(await_line(&log, &["Lock/Lock", "too large"])["abridged"], true);
     assert!(!member.await_log("invalid authentication was requested").contains("hidden"));
     let modes = eventually("a compressed backup", || {
         let files = std::fs::read_dir(dir.path()).expect("a directory").flatten();

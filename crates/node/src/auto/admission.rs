@@ -10,7 +10,7 @@ use cetera_proto::services::MethodId;
 use cetera_state::member::{Member, Membership, write_addition, write_member, write_promotion};
 
 use super::learners::{Attendance, claimed_urls, is_automatic, is_pending, pending_urls};
-use super::report::{Listed, Phase, Report, label, overlap};
+use super::report::{Exposure, Listed, Phase, Report, label, overlap};
 use crate::published::MemberProgress;
 use crate::tally::Initiative;
 
@@ -34,6 +34,8 @@ pub struct Policy {
     pub max_learners: usize,
     /// Whether clients need a certificate.
     pub verifies_clients: bool,
+    pub peer_exposure: Exposure,
+    pub client_exposure: Exposure,
 }
 
 impl Policy {
@@ -177,7 +179,7 @@ impl Admission<'_> {
             }
             _ => {}
         }
-        self.check_protection(applicant)?;
+        self.check_protection(applicant, &old)?;
         old.iter().try_for_each(|member| self.check_replaceable(member, applicant))?;
         let learner =
             |id, peer_urls| Member { id, peer_urls, is_learner: true, name: name.clone(), ..Member::default() };
@@ -234,27 +236,37 @@ impl Admission<'_> {
         Ok(())
     }
 
-    /// Checks that the applicant would protect the data as well as all voters do. This member's flags stand for theirs.
-    fn check_protection(&self, applicant: &Report) -> Result<(), JoinReply> {
+    /// Checks that the applicant would protect the data as well as most voters do. This member's flags stand for
+    /// theirs. The replacement of a member without TLS needs none, so that a change of the flags can roll through the
+    /// cluster.
+    fn check_protection(&self, applicant: &Report, old: &[&Member]) -> Result<(), JoinReply> {
         let members = self.membership.list();
-        let voters = || members.iter().filter(|member| !member.is_learner);
-        let has_peer_tls = voters().next().is_some() && voters().all(|it| are_secure(&it.peer_urls));
-        let client_urls: Vec<String> = voters().flat_map(|it| it.client_urls.clone()).collect();
+        let needs_tls = |urls: fn(&Member) -> Vec<String>| {
+            let voters = members.iter().filter(|member| !member.is_learner && !urls(member).is_empty());
+            let (secure, plain): (Vec<_>, Vec<_>) = voters.partition(|voter| are_secure(&urls(voter)));
+            secure.len() > plain.len() && old.iter().all(|it| urls(it).is_empty() || are_secure(&urls(it)))
+        };
+        let (peers, clients) = (needs_tls(claimed_urls), needs_tls(|member| member.client_urls.clone()));
         let lacks = |protection: Option<bool>| protection == Some(false);
-        let (flaw, flags) = if has_peer_tls && !are_secure(&applicant.peer_urls) {
+        let (flaw, flags) = if peers && !are_secure(&applicant.peer_urls) {
             ("Its peer URL does not use TLS", "--initial-advertise-peer-urls")
-        } else if has_peer_tls && self.policy.verifies_peers && lacks(applicant.verifies_peers) {
+        } else if peers && self.policy.verifies_peers && lacks(applicant.verifies_peers) {
             ("It does not require peer certificates", "--peer-trusted-ca-file and --listen-peer-urls")
-        } else if are_secure(&client_urls) && lacks(applicant.encrypts_clients) {
+        } else if clients && lacks(applicant.encrypts_clients) {
             ("Its client URL does not use TLS", "--advertise-client-urls")
-        } else if are_secure(&client_urls) && self.policy.verifies_clients && lacks(applicant.verifies_clients) {
+        } else if clients && self.policy.verifies_clients && lacks(applicant.verifies_clients) {
             ("It does not require client certificates", "--trusted-ca-file")
+        } else if peers && applicant.peer_exposure() > self.policy.peer_exposure {
+            ("It also listens for peers without TLS", "--listen-peer-urls")
+        } else if clients && applicant.client_exposure() > self.policy.client_exposure {
+            ("It also listens for clients without TLS", "--listen-client-urls and --listen-client-http-urls")
         } else {
             return Ok(());
         };
+        let removal: String = old.iter().map(|member| format!("`etcdctl member remove {:x}`, ", member.id)).collect();
         Err(JoinReply::refused(format!(
             "{flaw}, so it would protect the data less than the other members do. Correct {flags}. To admit it anyway, \
-             run `etcdctl member add --learner` and then `etcdctl member promote`."
+             run {removal}`etcdctl member add NAME --learner --peer-urls=URL` and then `etcdctl member promote`."
         )))
     }
 

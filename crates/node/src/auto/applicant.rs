@@ -7,7 +7,7 @@ use cetera_rng::Rng;
 use cetera_state::EMPTY_ORIGIN;
 use cetera_state::member::Member;
 
-use super::admission::{JoinReply, OTHER_PROCESS, Outcome};
+use super::admission::{JoinReply, OTHER_PROCESS, Outcome, Policy};
 use super::learners::automatic_id;
 use super::report::{Phase, Report, Silence, Survey, label};
 use super::status::recovery_advice;
@@ -93,6 +93,15 @@ impl Applicant {
         };
         let (callers, learned, knows_data) = (BTreeMap::new(), BTreeSet::new(), plan.was_removed);
         Applicant { plan, report, rng, started_ms: now_ms, callers, learned, knows_data, prepared: None }
+    }
+
+    /// Reports how this process would protect the data. `policy` is the one that it would have as a leader.
+    pub fn describe(&mut self, policy: Policy, encrypts_clients: bool) {
+        let report = &mut self.report;
+        (report.verifies_peers, report.verifies_clients) = (Some(policy.verifies_peers), Some(policy.verifies_clients));
+        report.encrypts_clients = Some(encrypts_clients);
+        report.set_peer_exposure(policy.peer_exposure);
+        report.set_client_exposure(policy.client_exposure);
     }
 
     pub fn report(&self) -> &Report {
@@ -182,8 +191,8 @@ impl Applicant {
         self.plan.members.iter().flat_map(|member| &member.peer_urls)
     }
 
-    /// Returns the peers that may hold data. A caller counts only if it lists this process, because it may be dialing an
-    /// address that its cluster no longer owns.
+    /// Returns the peers that may hold data. A caller counts only if it lists this process, because it may be dialing
+    /// an address that its cluster no longer owns.
     fn holders<'a>(&self, survey: &'a Survey) -> Vec<(&'a String, &'a Report)> {
         let is_known = |url: &String| self.listed_urls().chain(&self.learned).any(|known| known == url);
         let members = survey.reports().filter(|(_, report)| report.phase() == Phase::Member);
@@ -251,7 +260,8 @@ impl Applicant {
         }
     }
 
-    /// Returns the other listed members, if all of them describe the same new cluster and no other member may have data.
+    /// Returns the other listed members, if all of them describe the same new cluster and no other member may have
+    /// data.
     fn empty_peers<'a>(&self, survey: &'a Survey) -> Result<Vec<&'a Report>, String> {
         let (mut peers, mut problems) = (Vec::new(), Vec::new());
         for member in &self.plan.members {

@@ -102,7 +102,8 @@ pub struct Report {
     /// Whether it may replace a member that has the same name at another address.
     #[prost(bool, tag = "20")]
     pub may_displace: bool,
-    /// Whether it would require certificates from peers. The shell sets these three, and older releases omit them.
+    /// Whether it would require certificates from peers. The shell sets the fields from here on, and older releases
+    /// omit them.
     #[prost(bool, optional, tag = "31")]
     pub verifies_peers: Option<bool>,
     /// Whether all of its advertised client URLs use TLS.
@@ -110,6 +111,18 @@ pub struct Report {
     pub encrypts_clients: Option<bool>,
     #[prost(bool, optional, tag = "33")]
     pub verifies_clients: Option<bool>,
+    #[prost(enumeration = "Exposure", tag = "34")]
+    pub peer_exposure: i32,
+    #[prost(enumeration = "Exposure", tag = "35")]
+    pub client_exposure: i32,
+}
+
+/// Who can reach a member's listeners without TLS.
+#[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd, prost::Enumeration)]
+pub enum Exposure {
+    Nobody = 0,
+    Host = 1,
+    Network = 2,
 }
 
 /// An entry of a member list. Only a leader sets `is_active` and `is_current`.

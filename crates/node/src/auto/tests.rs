@@ -18,8 +18,15 @@ use crate::history::{History, HistoryFile, Peers};
 use crate::published::MemberProgress;
 
 const CLUSTER: u64 = 0xc1;
-const POLICY: Policy =
-    Policy { is_auto: true, token: 7, verifies_peers: false, max_learners: 1, verifies_clients: false };
+const POLICY: Policy = Policy {
+    is_auto: true,
+    token: 7,
+    verifies_peers: false,
+    max_learners: 1,
+    verifies_clients: false,
+    peer_exposure: Exposure::Nobody,
+    client_exposure: Exposure::Host,
+};
 
 fn member(id: u64) -> Member {
     Member { id, name: format!("m{id}"), peer_urls: vec![format!("http://m{id}")], ..Member::default() }
@@ -100,6 +107,8 @@ fn an_applicant_needs_the_protection_that_the_voters_have() {
     let context = cetera_state::member::write_member(&voter).into();
     let addition = cetera_proto::raftpb::ConfChange { node_id: 1, context, ..Default::default() };
     state.apply_conf_change(1, 1, &addition, &[]).unwrap().result.unwrap();
+    let learner = Action::Add(Member { is_learner: true, ..member(2) }).entry(2).unwrap();
+    state.apply_conf_change(2, 1, &learner, &[]).unwrap().result.unwrap();
     leader.0 = state.membership().clone();
     let (strict, no) = (Policy { verifies_peers: true, verifies_clients: true, ..POLICY }, Some(false));
     let new = || request("new", "https://new");
@@ -109,6 +118,10 @@ fn an_applicant_needs_the_protection_that_the_voters_have() {
         (POLICY, Report { encrypts_clients: no, ..new() }, "client URL does not use TLS"),
         (strict, Report { verifies_clients: no, ..new() }, "client certificates"),
         (POLICY, Report { verifies_peers: no, verifies_clients: no, ..new() }, "Add("),
+        (POLICY, Report { peer_exposure: Exposure::Host.into(), ..new() }, "listens for peers"),
+        (POLICY, Report { client_exposure: Exposure::Network.into(), ..new() }, "listens for clients"),
+        (POLICY, Report { client_exposure: Exposure::Host.into(), ..new() }, "Add("),
+        (strict, request("m2", "http://m2"), "Add("),
         (strict, new(), "Add("),
     ] {
         leader.assert_decides(policy, false, &applicant, expected);

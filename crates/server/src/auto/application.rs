@@ -9,7 +9,7 @@ use cetera_config::{Config, Founding, found, urls};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_net::supervisor::Supervisor;
-use cetera_node::auto::{Applicant, Joined, Outcome, Plan, Report, Step};
+use cetera_node::auto::{Applicant, Joined, Outcome, Plan, Report, Step, are_secure};
 use cetera_node::recovery::{self, Start};
 use cetera_state::EMPTY_ORIGIN;
 use cetera_storage::vfs::Vfs;
@@ -64,6 +64,7 @@ impl Application<'_> {
             election_ms: self.config.election_ms,
         };
         let mut applicant = Applicant::new(plan, start.nonce, clock::now_ms());
+        applicant.describe(start.joins, are_secure(&self.config.advertise_client));
         self.publish(applicant.report());
         let (lobby, calls) = Lobby::for_peers(self.listeners, self.tls, self.overview)?;
         if self.is_retired {
@@ -179,13 +180,7 @@ impl Application<'_> {
     }
 
     fn publish(&self, report: &Report) {
-        let described = Report {
-            verifies_peers: Some(self.config.verifies_peers()),
-            encrypts_clients: Some(cetera_node::auto::are_secure(&self.config.advertise_client)),
-            verifies_clients: Some(self.config.verifies_clients()),
-            ..report.clone()
-        };
-        self.overview.set(Source::Applicant(described.into()));
+        self.overview.set(Source::Applicant(report.clone().into()));
         if let Some(supervisor) = self.supervisor {
             supervisor.set_problem(Some("Not a member of a cluster; run `cetera status`"));
             supervisor.alive();

@@ -22,7 +22,7 @@ use crate::node_thread::MailBox;
 use crate::overview::Overview;
 use crate::peer::{PeerListener, PeerOptions, Peers, PeersHandle};
 use crate::requests::RequestObserver;
-use crate::requests::audit::AuditLog;
+use crate::requests::audit;
 use crate::requests::slow::Slow;
 use crate::rpc::{RpcServices, Settings, watch::WatchService};
 
@@ -80,12 +80,10 @@ pub(super) fn settings(config: &Config, running: &Running) -> Arc<Settings> {
     })
 }
 
-pub(super) fn start_audit_log(config: &Config) -> Result<Option<Arc<AuditLog>>, String> {
+pub(super) fn open_audit_log(config: &Config) -> Result<Option<(audit::Writer, bool)>, String> {
     let Some((path, reads)) = &config.audit_log else { return Ok(None) };
     let failed = |error: std::io::Error| format!("--audit-log: cannot write to {}: {error}", path.display());
-    let log = AuditLog::new(*reads);
-    log.start(path, config.log_rotation.as_ref()).map_err(failed)?;
-    Ok(Some(log))
+    Ok(Some((audit::Writer::open(path, config.log_rotation.as_ref()).map_err(failed)?, *reads)))
 }
 
 pub(super) fn start_frontends(
@@ -135,7 +133,7 @@ pub(super) fn start_frontends(
         Handlers {
             observer: RequestObserver {
                 users: Box::new(move |token, name| users.user(token, name)),
-                is_user: Box::new(move |name| names.published().auth.has_user(name)),
+                auth: Box::new(move || Arc::clone(&names.published().auth)),
                 slow: Some(Slow::new(apply, unary)),
                 audit: handle.audit_log().get().cloned(),
             },

@@ -9,18 +9,17 @@ mod tests;
 mod writer;
 
 use std::collections::VecDeque;
-use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use cetera_log::{self as log, Rotation};
+use cetera_log as log;
 use cetera_proto::services::{Method, MethodId};
 use cetera_services::status::is_denial;
 use cetera_services::transport::Status;
 
 pub(crate) use self::line::Line;
-use self::writer::Writer;
+pub(crate) use self::writer::Writer;
 use crate::metrics::METRICS;
 
 /// The queue takes no more lines once it holds this much. The writer may hold as many bytes again.
@@ -83,9 +82,11 @@ impl AuditLog {
         }
     }
 
-    /// Opens the file, and starts the writer thread, which runs until [`AuditLog::end`].
-    pub(crate) fn start(self: &Arc<Self>, path: &Path, rotation: Option<&Rotation>) -> std::io::Result<()> {
-        let (log, mut writer) = (Arc::clone(self), Writer::open(path, rotation)?);
+    /// Starts the writer thread, which runs until [`AuditLog::end`].
+    pub(crate) fn start(mut writer: Writer, reads: bool) -> std::io::Result<Arc<AuditLog>> {
+        let started = AuditLog::new(reads);
+        let log = Arc::clone(&started);
+        writer.begin();
         let write = move || {
             writer.write();
             while let Some((lines, missing)) = log.take(writer.owes_marker()) {
@@ -97,7 +98,7 @@ impl AuditLog {
             log.lock().drained = true;
             log.filled.notify_all();
         };
-        thread::Builder::new().name("audit-log".into()).spawn(write).map(drop)
+        thread::Builder::new().name("audit-log".into()).spawn(write).map(|_| started)
     }
 
     /// Waits for lines, or for the next retry. Returns them and the number dropped after them, or `None` at shutdown.

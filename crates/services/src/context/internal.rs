@@ -107,7 +107,7 @@ impl<N: NodeAccess> Context<N> {
                     outputs.extend(messages.map(|message| (owner, call, message)));
                 }
                 Outbound::Part { .. } => unreachable!("internal RPCs receive whole messages"),
-                Outbound::Rejected { .. } | Outbound::Identified { .. } => {}
+                Outbound::Rejected { .. } | Outbound::Identified { .. } | Outbound::Queued { .. } => {}
                 Outbound::Finish { status, .. } | Outbound::Refused { status, .. } => {
                     self.internal.owners.remove(&call);
                     outputs.push((owner, call, CallOutput::End(status)));

@@ -219,7 +219,7 @@ impl Host {
                     }
                 }
                 Outbound::Part { call, data, is_last } => self.frontend_part(number, call, &data, is_last, core),
-                Outbound::Rejected { .. } | Outbound::Identified { .. } => {}
+                Outbound::Rejected { .. } | Outbound::Identified { .. } | Outbound::Queued { .. } => {}
                 Outbound::Finish { call, status } | Outbound::Refused { call, status } => {
                     let Some(process) = &mut self.process else { return };
                     let frontend = &mut process.frontends[usize::from(number)];

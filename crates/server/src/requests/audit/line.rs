@@ -14,7 +14,7 @@ use cetera_services::status::{Code, is_too_long, other};
 use cetera_services::summary::{KeyOp, RequestSummary, abridged};
 use cetera_services::transport::{PeerIdentity, Status};
 
-use crate::requests::{RequestRecord, may_have_run};
+use crate::requests::RequestRecord;
 
 /// The estimated size of a queued line, excluding its keys.
 const LINE_BYTES: usize = 512;
@@ -54,10 +54,7 @@ impl Line {
             revision: record.revision,
             succeeded: record.succeeded,
             status: status.map(shortened),
-            is_change: method.is_write()
-                && record.may_run
-                && status.is_some_and(may_have_run)
-                && !(method.id == MethodId::Txn && summary.is_read_only()),
+            is_change: method.is_write() && record.may_run && !(method.id == MethodId::Txn && summary.is_read_only()),
             ..Line::new(summary)
         }
     }

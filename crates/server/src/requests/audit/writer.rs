@@ -14,7 +14,7 @@ use crate::metrics::METRICS;
 
 const WRITE_BYTES: usize = 64 << 10;
 
-pub(super) struct Writer {
+pub(crate) struct Writer {
     file: LogFile,
     /// A file that exists until the log is closed, so that the next process can tell whether this one lost lines.
     flag: Option<PathBuf>,
@@ -30,7 +30,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn open(path: &Path, rotation: Option<&Rotation>) -> io::Result<Writer> {
+    pub(crate) fn open(path: &Path, rotation: Option<&Rotation>) -> io::Result<Writer> {
         let file = LogFile::open_private(path, rotation)?;
         let (mut flag, mut is_interrupted, mut is_torn) = (None, false, false);
         if let Some(metadata) = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file) {
@@ -39,15 +39,21 @@ impl Writer {
             let path = path.with_file_name(format!(".{}.open", path.file_name().unwrap_or_default().display()));
             is_torn = last != [b'\n'];
             is_interrupted = is_torn || path.exists();
-            match File::options().create(true).append(true).mode(0o600).open(&path) {
-                Ok(_) => flag = Some(path),
-                Err(error) => log::warning!(
-                    "cannot create a file beside the audit log, so lines that a crash loses will have no marker",
-                    "error" = log::Shown(error)
-                ),
-            }
+            flag = Some(path);
         }
         Ok(Writer { file, flag, text: String::new(), lines: 0, missing: 0, is_interrupted, is_torn })
+    }
+
+    /// Records that a crash could lose lines from now on.
+    pub(super) fn begin(&self) {
+        if let Some(Err(error)) =
+            self.flag.as_ref().map(|flag| File::options().create(true).append(true).mode(0o600).open(flag))
+        {
+            log::warning!(
+                "cannot create a file beside the audit log, so lines that a crash loses will have no marker",
+                "error" = log::Shown(error)
+            );
+        }
     }
 
     pub(super) fn add(&mut self, line: &Line) {
