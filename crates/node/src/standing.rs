@@ -50,6 +50,9 @@ impl Patience {
 #[derive(Copy, Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Position(pub(crate) u64, pub(crate) u64);
 
+/// The end of an archive that has continued with another history. Every log is behind it.
+const SUCCEEDED: Position = Position(u64::MAX, u64::MAX);
+
 /// What the backup archive shows about a member's history.
 #[derive(Clone, Debug, Default)]
 pub struct ArchiveEvidence {
@@ -174,9 +177,16 @@ impl Evidence {
 
     /// Returns the part of a stamp that passes the archive's evidence on.
     pub(crate) fn relay(&self, own: &Own) -> HistoryStamp {
-        let Position(archived_term, archived_index) = self.archived(own).map(position).unwrap_or_default();
+        let end = if self.relays_successor(own) { Some(SUCCEEDED) } else { self.archived(own).map(position) };
+        let Position(archived_term, archived_index) = end.unwrap_or_default();
         let awaits_archive = self.is_reading_archive(own);
         HistoryStamp { awaits_archive, archived_term, archived_index, ..HistoryStamp::default() }
+    }
+
+    /// Returns whether this member must tell the others of its history that another one has taken its place.
+    pub(crate) fn relays_successor(&self, own: &Own) -> bool {
+        let is_succeeded = self.recorded.as_ref().is_some_and(|stop| stop.newer != own.history);
+        is_succeeded && self.patience.archive_ms.is_some() && !self.has_started
     }
 
     fn is_reading_archive(&self, own: &Own) -> bool {
@@ -274,6 +284,7 @@ fn outdated(evidence: &Evidence, own: &Own) -> Option<Stop> {
     }
     let newer = match evidence.archived(own).filter(|end| position(end) > own.last) {
         Some(end) => format!("backup timeline {} has revision {}", end.timeline, end.revision),
+        None if evidence.relayed() == SUCCEEDED => "another member knows of a later restore or recovery".to_owned(),
         None if evidence.relayed() > own.last => format!("the backup archive has entry {}", evidence.relayed().1),
         None => format!("another member has applied entry {}", evidence.committed.1),
     };

@@ -488,7 +488,8 @@ pub struct HistoryStamp {
     /// The sender is starting, and waits for its backup archive.
     #[prost(bool, tag = "11")]
     pub awaits_archive: bool,
-    /// The last entry in that archive, while the sender is starting and has not verified it.
+    /// The last entry in that archive, while the sender is starting and has not verified it. Both numbers are the
+    /// maximum if another history has taken over the archive.
     #[prost(uint64, tag = "12")]
     pub archived_term: u64,
     #[prost(uint64, tag = "13")]

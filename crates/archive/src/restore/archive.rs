@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::catalog::{self, Catalog};
 use crate::records::{self, Cause, FORMAT, Hex, Manifest, Mark, Timeline};
-use crate::succession::{SKEW_MS_MAX, Succession, silence_ms};
+use crate::succession::{Claim, SKEW_MS_MAX, Succession, silence_ms};
 use crate::{Error, Store, layout};
 
 /// A listing is not atomic, so one that races with an upload or a cleanup can show a gap that never existed. It is
@@ -89,12 +89,14 @@ impl Archive {
     /// Returns how much longer the owner must stay silent before the newest contender counts as its successor. Until
     /// then, that contender may be a test cluster beside a running owner. `now_ms` is the time since the Unix epoch.
     pub fn unconfirmed_ms(&self, now_ms: u64) -> u64 {
-        let contenders = self.contenders();
-        let [owner, .., newest] = contenders[..] else { return 0 };
-        let Some(head) = newest.head.as_ref().filter(|_| owner.is_owner) else { return 0 };
-        let silence_ms = silence_ms(owner.head.as_ref(), head.interval_ms.unwrap_or(0));
-        let age_ms =
-            head.mark.time_ms.max(now_ms.saturating_sub(SKEW_MS_MAX)).saturating_sub(newest.timeline.created_ms);
+        let claims: Vec<_> = self.catalogs.iter().map(Catalog::claim).collect();
+        let contenders = Succession::of(&claims).contenders;
+        let Some((&newest, earlier)) = contenders.split_last() else { return 0 };
+        let Claim { timeline, head, .. } = claims[newest];
+        // Older releases name no interval, and never take over.
+        let Some((head, interval_ms)) = head.and_then(|head| Some((head, head.interval_ms?))) else { return 0 };
+        let silence_ms = earlier.iter().map(|at| silence_ms(claims[*at].head, interval_ms)).max().unwrap_or(0);
+        let age_ms = head.mark.time_ms.max(now_ms.saturating_sub(SKEW_MS_MAX)).saturating_sub(timeline.created_ms);
         silence_ms.saturating_sub(age_ms)
     }
 

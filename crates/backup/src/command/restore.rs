@@ -87,7 +87,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Lists the archive. If a takeover is in progress, waits for its outcome, which decides what the latest state is.
 fn load(session: &Session, target: Target) -> Result<Archive, Exit> {
     let archive = session.load()?;
-    let wait_ms = archive.unconfirmed_ms(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    let unconfirmed_ms = |it: &Archive| it.unconfirmed_ms(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    let wait_ms = unconfirmed_ms(&archive);
     if wait_ms == 0 || target != Target::Latest || session.timeline.is_some() {
         return Ok(archive);
     }
@@ -95,12 +96,12 @@ fn load(session: &Session, target: Target) -> Result<Archive, Exit> {
         "Waiting up to {} s to confirm that the archive's owner has stopped; --timeline skips this",
         wait_ms.div_ceil(1_000)
     ));
-    let (started, contenders) = (Instant::now(), archive.contenders().len());
+    let started = Instant::now();
     loop {
         let left = Duration::from_millis(wait_ms).saturating_sub(started.elapsed());
         std::thread::sleep(left.min(TAKEOVER_POLL));
         let archive = session.load()?;
-        if left <= TAKEOVER_POLL || archive.contenders().len() < contenders {
+        if left <= TAKEOVER_POLL || unconfirmed_ms(&archive) == 0 {
             return Ok(archive);
         }
     }

@@ -32,8 +32,8 @@ impl Stop {
             }
             Cause::Outgrown | Cause::Superseded => {
                 "It keeps its data, but does not serve it. To continue with the newer data, mount that volume, or move \
-                 this directory aside and replace the member. To continue with this data, stop the other cluster, and \
-                 use force-new-cluster on one member."
+                 this directory aside and replace the member. If no other member has that data, restore the backup. To \
+                 continue with this data, stop the other cluster, and use force-new-cluster on one member."
             }
         }
     }

@@ -77,6 +77,15 @@ impl Node {
         }
     }
 
+    /// A superseded member keeps greeting the others of its history, which may have no access to the archive.
+    pub(super) fn warn_of_successor(&self, effects: &mut Effects) {
+        if self.with_evidence(Evidence::relays_successor) {
+            let members = self.state.members();
+            let others = members.iter().filter(|it| it.id != self.config.member_id && !self.peers.is_foreign(it.id));
+            others.for_each(|member| self.greet(member.id, effects));
+        }
+    }
+
     /// Proposes a random request if this member leads a history without an ID. Returns whether it did.
     pub(super) fn propose_history_id(&mut self) -> bool {
         let term = self.group.term();

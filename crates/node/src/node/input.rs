@@ -258,6 +258,8 @@ impl Node {
                 self.fence_if_disputed(effects);
                 self.group.tick();
                 self.greet_while_starting(effects);
+            } else if self.mode == Mode::Superseded {
+                self.warn_of_successor(effects);
             }
             // If the leader has failed, this sync should end before the election needs the disk.
             if self.writes.idle_ms(now_ms) > self.config.election_ms / 2 {

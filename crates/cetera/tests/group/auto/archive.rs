@@ -189,3 +189,19 @@ fn an_automatic_restore_is_promised_only_if_every_member_has_the_flag() {
     site.start(1, &["--backup-auto-restore"]);
     await_page(&site.places[0], "/metrics", "cetera_backup_restorable 1");
 }
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn one_member_with_the_archive_tells_the_others_of_a_recovery() {
+    let mut site = Site::with_backup(3);
+    site.put_and_restore(0, "old");
+    let old = [0, 1, 2].map(|at| site.snapshot_volume(at));
+    site.start(0, &["--force-new-cluster"]);
+    site.put_and_restore(0, "forced");
+    site.mount(0, &old[0]);
+    site.start(0, &[]);
+    site.await_refusal(0, "the cluster was restored or recovered");
+    site.flags.clear();
+    [1, 2].into_iter().for_each(|at| site.start(at, &[]));
+    [1, 2].into_iter().for_each(|at| site.await_refusal(at, "a later restore or recovery"));
+}
