@@ -493,8 +493,9 @@ impl Node {
             return Err(Fatal(why.to_owned()));
         }
         if self.mode != Mode::Running {
-            // A member that is stopped or whose log failed must not vote or acknowledge, so it sends nothing.
-            effects.messages.clear();
+            // A member that is stopped or whose log failed must not vote or acknowledge, so it sends nothing. Only the
+            // greetings of a superseded member remain.
+            effects.messages.retain(|message| self.mode == Mode::Superseded && message.body.is_none());
             effects.snapshots.clear();
         }
         Ok(wants)
