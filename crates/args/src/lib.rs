@@ -26,7 +26,7 @@ pub use help::options;
 pub use humanize::bytes as bytes_text;
 pub use parse::{Invocation, find, parse_line};
 pub use table::{draw as table_text, draw_left as left_table_text};
-pub use warning::{is_silent, silence_warnings, warn, warn_always, warn_ignored};
+pub use warning::{silence_warnings, warn, warn_always, warn_ignored};
 
 use cetera_formats::{message, report_line};
 

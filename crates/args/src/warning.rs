@@ -15,8 +15,7 @@ pub fn silence_warnings() {
     IS_SILENT.store(true, Ordering::Relaxed);
 }
 
-/// Returns whether the process runs under the name of one of etcd's tools.
-pub fn is_silent() -> bool {
+pub(crate) fn is_silent() -> bool {
     IS_SILENT.load(Ordering::Relaxed)
 }
 

@@ -6,7 +6,7 @@ pub(crate) mod rpc;
 mod tls;
 pub(crate) mod unreachable;
 
-use crate::cli::{Flag, Invocation, Values, is_silent, print, warn};
+use crate::cli::{Flag, Invocation, Values, print, warn};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::log;
 use crate::printer::{Format, Output, Text};
@@ -282,32 +282,27 @@ fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// Fills in unset flags from `ETCDCTL_*` variables. Returns the ignored variables, each with the reason.
+/// Fills in unset flags from `ETCDCTL_*` variables. Returns the variables with invalid values, which etcdctl ignores.
 pub(crate) fn apply_environment(flags: &mut Values) -> Vec<String> {
-    let mut ignored = Vec::new();
-    // etcdctl would send `name:password` as the user's name, which etcd logs.
-    let has_password = !is_silent() && flags.changed("user") && flags.text("user").contains(':');
+    let mut invalid = Vec::new();
     for flag in GLOBAL_FLAGS {
         let name = variable(flag.name);
         if !flags.changed(flag.name)
             && flags.find(flag.name).is_some()
             && let Ok(value) = std::env::var(&name)
             && !value.is_empty()
+            && let Err(error) = flags.set(flag.name, &value)
         {
-            if flag.name == "password" && has_password {
-                ignored.push(format!("{name}: --user has a password; for a name with a colon, set ETCDCTL_USER"));
-            } else if let Err(error) = flags.set(flag.name, &value) {
-                ignored.push(format!("{name}: {error}"));
-            }
+            invalid.push(format!("{name}: {error}"));
         }
     }
-    ignored
+    invalid
 }
 
 /// Fills in unset flags from `ETCDCTL_*` variables, and warns about invalid and unrecognized variables.
 pub fn read_environment(flags: &mut Values) {
-    for ignored in apply_environment(flags) {
-        warn(format_args!("ignoring {ignored}"));
+    for invalid in apply_environment(flags) {
+        warn(format_args!("ignoring {invalid}"));
     }
     // etcdctl also reports an empty variable as unrecognized.
     let has_value = |flag| std::env::var(variable(flag)).is_ok_and(|value| !value.is_empty());

@@ -91,12 +91,11 @@ fn a_member_does_not_log_the_passwords_in_its_urls() {
 
 /// T-7.
 #[test]
-fn a_password_in_the_user_flag_overrides_the_variable() {
+fn the_user_flag_is_the_whole_name_if_the_password_variable_is_set() {
     let store = Store::start(crate::CETERA.as_ref());
     store.ok("cetera user add a:b --new-user-password=other; cetera user grant-role a:b root");
     store.restrict();
-    store.reports("ETCDCTL_PASSWORD=other cetera get k --user=root:pw", 0, "ignoring ETCDCTL_PASSWORD");
-    store.ok("export ETCDCTL_PASSWORD=other; ETCDCTL_USER=a:b cetera get k; etcdctl get k --user=a:b");
+    store.ok("export ETCDCTL_PASSWORD=other; cetera get k --user=a:b; etcdctl get k --user=a:b");
 }
 
 #[test]
