@@ -9,14 +9,13 @@ use crate::redact_keys;
 /// Stands for a password.
 pub const MASK: &str = "********";
 
-/// Removes private keys and passwords from a message. A password ends at white space or a double quote, which is never
-/// removed, so JSON stays valid.
+/// Removes private keys and passwords from a message. JSON stays valid.
 pub fn redact(text: &str) -> Cow<'_, str> {
     let text = redact_keys(text);
     if !text.contains(['@', '=']) {
         return text;
     }
-    let is_end = |c: char| c.is_whitespace() || c == '"';
+    let text = mask_split_logins(&text);
     let mut out = String::with_capacity(text.len());
     for piece in text.split_inclusive(is_end) {
         let word = piece.trim_end_matches(is_end).trim_end_matches('\\');
@@ -26,6 +25,30 @@ pub fn redact(text: &str) -> Cow<'_, str> {
         out += &piece[word.len()..];
     }
     out.into()
+}
+
+/// Returns whether `c` ends a word of a message.
+fn is_end(c: char) -> bool {
+    c.is_whitespace() || c == '"'
+}
+
+/// Masks the user and password of each URL in which they span several words. They cannot contain a comma, so this never
+/// crosses from one JSON field into the next.
+fn mask_split_logins(text: &str) -> String {
+    let has_port = |rest: &str| {
+        let address = rest.split(is_end).next().and_then(|address| address.rsplit_once(':'));
+        address.is_some_and(|(_, port)| port.starts_with(|c: char| c.is_ascii_digit()))
+    };
+    let mask = |(index, part): (usize, &str)| {
+        let login = part.split(['/', ',', '\n']).next().and_then(|authority| authority.rsplit_once('@'));
+        match login {
+            Some((login, rest)) if index > 0 && login.contains(is_end) && has_port(rest) => {
+                format!("{MASK}{}", &part[login.len()..])
+            }
+            _ => part.to_owned(),
+        }
+    };
+    text.split("://").enumerate().map(mask).collect::<Vec<_>>().join("://")
 }
 
 /// Works like [`redact`] on a single argument or value, in which a password may contain any character.
@@ -91,6 +114,7 @@ mod tests {
     fn passwords_are_masked_in_messages() {
         for (text, expected) in [
             ("see https://u:p@s/s?@h:1, http://h", "see https://#@h:1, http://h"),
+            (r#"{"a":"http://u:p \"w@h:1","b":"x"}"#, r#"{"a":"http://#@h:1","b":"x"}"#),
             ("a=http://u:p@h:1,b@c=http://token@h:2/x", "a=http://#@h:1,b@c=http://#@h:2/x"),
             (r#"{"error":"endpoint \"u:p@h:1\": no"}"#, r#"{"error":"endpoint \"u:#@h:1\": no"}"#),
             (r#"["\"--password=p\"","--dest-user=u:p:q"]"#, r#"["\"--password=#\"","--dest-user=u:#"]"#),
@@ -108,10 +132,17 @@ mod tests {
 
     #[test]
     fn a_password_that_a_message_would_show_is_rejected() {
-        for list in ["http://u:p,w@h:1", "a=http://u:p w@h:1,b=http://h:2", "u:p\"w@h:1", "u:pw@h"] {
+        for list in ["http://u:p,w@h:1", "u:p\"w@h:1", "u:pw@h"] {
             assert!(check_url_passwords(list).is_err() && !redact_value(list).contains('w'), "{list}");
         }
-        for list in ["", "h:1,h:2", "http://u:p@h:1, http://u:p@h:2", "a@b=http://h:1,c@d=http://h:2", "h:1,unix:@a"] {
+        for list in [
+            "",
+            "h:1,h:2",
+            "a=http://u:p w@h:1,b=http://u:p\"w@h:2",
+            "http://u:p@h:1, http://u:p@h:2",
+            "a@b=http://h:1,c@d=http://h:2",
+            "h:1,unix:@a",
+        ] {
             assert_eq!(check_url_passwords(list), Ok(()), "{list}");
         }
     }
