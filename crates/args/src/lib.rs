@@ -25,7 +25,7 @@ pub use flag::{Flag, Kind, Values};
 pub use help::options;
 pub use humanize::bytes as bytes_text;
 pub use parse::{Invocation, find, parse_line};
-pub use table::{draw as table_text, draw_left as left_table_text};
+pub use table::{draw as table_text, draw_left as left_table_text, draw_narrow as narrow_table_text};
 pub use warning::{silence_warnings, warn, warn_always, warn_ignored};
 
 use cetera_formats::{message, report_line};

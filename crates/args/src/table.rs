@@ -2,17 +2,22 @@
 
 use unicode_width::UnicodeWidthStr as _;
 
-/// A wider cell of a left-aligned table overflows its column. Otherwise, one large value would pad every row.
-const LEFT_WIDTH_MAX: usize = 120;
+/// A wider key or value overflows its column. Otherwise, one large value would pad every row.
+const TEXT_WIDTH_MAX: usize = 120;
 
 /// Draws a table with centered uppercase titles and right-aligned cells.
 pub fn draw(titles: &[&str], rows: &[Vec<String>]) -> String {
     draw_with(titles, rows, u16::MAX.into(), |cell, padding| padding + cell)
 }
 
+/// Works like [`draw`], but a very wide cell overflows its column.
+pub fn draw_narrow(titles: &[&str], rows: &[Vec<String>]) -> String {
+    draw_with(titles, rows, TEXT_WIDTH_MAX, |cell, padding| padding + cell)
+}
+
 /// Draws a table with left-aligned cells, which suits keys and values.
 pub fn draw_left(titles: &[&str], rows: &[Vec<String>]) -> String {
-    draw_with(titles, rows, LEFT_WIDTH_MAX, |cell, padding| cell.to_owned() + &padding)
+    draw_with(titles, rows, TEXT_WIDTH_MAX, |cell, padding| cell.to_owned() + &padding)
 }
 
 fn draw_with(titles: &[&str], rows: &[Vec<String>], width_max: usize, align: fn(&str, String) -> String) -> String {

@@ -17,7 +17,10 @@ pub(super) fn text(output: &Output<'_>, hex: bool) -> Option<Vec<u8>> {
         Output::Health(list) => health_rows(list),
         Output::Status(list) => status_rows(list),
         Output::HashKv(list) => hash_rows(list),
-        Output::Space(r) => return Some(of_text(&space::TITLES, space::rows(r, hex))),
+        Output::Space(r) => {
+            let rows: Vec<_> = space::rows(r, hex).collect();
+            return Some(crate::cli::narrow_table_text(&space::TITLES, &rows).into_bytes());
+        }
         _ => return None,
     };
     Some(crate::cli::table_text(&titles, &rows).into_bytes())
