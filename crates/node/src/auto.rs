@@ -18,15 +18,17 @@
 pub(crate) mod admission;
 mod applicant;
 pub(crate) mod learners;
+mod protection;
 mod report;
 mod review;
 mod status;
 #[cfg(test)]
 mod tests;
 
-pub use self::admission::{JoinReply, Outcome, Policy, are_secure};
+pub use self::admission::{JoinReply, Outcome, Policy};
 pub use self::applicant::{Applicant, Joined, Plan, Step};
 pub use self::learners::is_automatic;
+pub use self::protection::are_secure;
 pub use self::report::{Exposure, Listed, Phase, Report, Silence, Survey};
 pub use self::review::{ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_safe_to_be_ready, review};
 pub use self::status::Status;

@@ -10,6 +10,7 @@ use cetera_proto::services::MethodId;
 use cetera_state::member::{Member, Membership, write_addition, write_member, write_promotion};
 
 use super::learners::{Attendance, claimed_urls, is_automatic, is_pending, pending_urls};
+use super::protection::{Baseline, Port, are_secure};
 use super::report::{Exposure, Listed, Phase, Report, label, overlap};
 use crate::published::MemberProgress;
 use crate::tally::Initiative;
@@ -246,23 +247,17 @@ impl Admission<'_> {
             let (secure, plain): (Vec<_>, Vec<_>) = voters.partition(|voter| are_secure(&urls(voter)));
             secure.len() > plain.len() && old.iter().all(|it| urls(it).is_empty() || are_secure(&urls(it)))
         };
-        let (peers, clients) = (needs_tls(claimed_urls), needs_tls(|member| member.client_urls.clone()));
-        let lacks = |protection: Option<bool>| protection == Some(false);
-        let (flaw, flags) = if peers && !are_secure(&applicant.peer_urls) {
-            ("Its peer URL does not use TLS", "--initial-advertise-peer-urls")
-        } else if peers && self.policy.verifies_peers && lacks(applicant.verifies_peers) {
-            ("It does not require peer certificates", "--peer-trusted-ca-file and --listen-peer-urls")
-        } else if clients && lacks(applicant.encrypts_clients) {
-            ("Its client URL does not use TLS", "--advertise-client-urls")
-        } else if clients && self.policy.verifies_clients && lacks(applicant.verifies_clients) {
-            ("It does not require client certificates", "--trusted-ca-file")
-        } else if peers && applicant.peer_exposure() > self.policy.peer_exposure {
-            ("It also listens for peers without TLS", "--listen-peer-urls")
-        } else if clients && applicant.client_exposure() > self.policy.client_exposure {
-            ("It also listens for clients without TLS", "--listen-client-urls and --listen-client-http-urls")
-        } else {
-            return Ok(());
+        let Policy { verifies_peers, verifies_clients, peer_exposure, client_exposure, .. } = self.policy;
+        let has_client_tls = needs_tls(|member| member.client_urls.clone());
+        let baseline = Baseline {
+            peers: Port {
+                has_tls: needs_tls(claimed_urls),
+                needs_certificate: verifies_peers,
+                exposure: peer_exposure,
+            },
+            clients: Port { has_tls: has_client_tls, needs_certificate: verifies_clients, exposure: client_exposure },
         };
+        let Some((flaw, flags)) = baseline.weakness(applicant) else { return Ok(()) };
         let removal: String = old.iter().map(|member| format!("`etcdctl member remove {:x}`, ", member.id)).collect();
         Err(JoinReply::refused(format!(
             "{flaw}, so it would protect the data less than the other members do. Correct {flags}. To admit it anyway, \
@@ -296,11 +291,6 @@ impl Admission<'_> {
     fn progress_of(&self, member: u64) -> Option<&MemberProgress> {
         self.progress.iter().find(|progress| progress.member == member)
     }
-}
-
-/// Returns whether there are URLs, and all of them use TLS.
-pub fn are_secure(urls: &[String]) -> bool {
-    !urls.is_empty() && urls.iter().all(|url| url.starts_with("https://") || url.starts_with("unixs://"))
 }
 
 pub(super) const OTHER_PROCESS: &str =

@@ -9,6 +9,7 @@ use cetera_state::member::Member;
 
 use super::admission::{JoinReply, OTHER_PROCESS, Outcome, Policy};
 use super::learners::automatic_id;
+use super::protection::check_founders;
 use super::report::{Phase, Report, Silence, Survey, label};
 use super::status::recovery_advice;
 
@@ -253,6 +254,10 @@ impl Applicant {
                  snapshot on each, and stop any cluster that still writes to the backup.",
                 peer.label()
             ));
+        }
+        // Each member reads a backup with its own credentials, so refusing a restore would protect nothing.
+        if *result == Ok(EMPTY_ORIGIN) {
+            check_founders(&[&peers[..], &[&self.report]].concat())?;
         }
         match peers.iter().find(|peer| peer.origin == 0) {
             Some(peer) => Err(format!("It is ready to start the cluster, and is waiting for {}.", peer.label())),

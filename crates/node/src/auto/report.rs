@@ -117,10 +117,10 @@ pub struct Report {
     pub client_exposure: i32,
 }
 
-/// Who can reach a member's listeners without TLS.
+/// The widest scope in which a member listens without TLS.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd, prost::Enumeration)]
 pub enum Exposure {
-    Nobody = 0,
+    TlsOnly = 0,
     Host = 1,
     Network = 2,
 }

@@ -24,7 +24,7 @@ const POLICY: Policy = Policy {
     verifies_peers: false,
     max_learners: 1,
     verifies_clients: false,
-    peer_exposure: Exposure::Nobody,
+    peer_exposure: Exposure::TlsOnly,
     client_exposure: Exposure::Host,
 };
 
@@ -125,6 +125,36 @@ fn an_applicant_needs_the_protection_that_the_voters_have() {
         (strict, new(), "Add("),
     ] {
         leader.assert_decides(policy, false, &applicant, expected);
+    }
+}
+
+#[test]
+fn an_empty_cluster_starts_only_with_equally_protected_members() {
+    let start = |id: u64, encrypts_clients: bool| {
+        let (members, own) = ((1..=2).map(member).collect(), member(id));
+        let plan = Plan {
+            members,
+            own,
+            cluster_id: CLUSTER,
+            token: 0,
+            may_bootstrap: true,
+            was_removed: false,
+            election_ms: 1,
+        };
+        let mut applicant = Applicant::new(plan, id, 0);
+        applicant.describe(POLICY, encrypts_clients);
+        applicant
+    };
+    for (origin, encrypts_clients, starts) in
+        [(EMPTY_ORIGIN, true, true), (EMPTY_ORIGIN, false, false), (9, false, true)]
+    {
+        let mut applicants = [start(1, true), start(2, encrypts_clients)];
+        applicants.iter_mut().for_each(|applicant| applicant.prepared(Ok(origin), 0));
+        let survey = survey(&applicants.each_ref().map(|applicant| applicant.report().clone()));
+        for applicant in &mut applicants {
+            assert_eq!(applicant.decide(&survey, 10) == Step::Bootstrap, starts, "{}", applicant.report().problem);
+            assert_eq!(applicant.report().problem.contains("m2 would protect the data less than m1"), !starts);
+        }
     }
 }
 
