@@ -120,9 +120,9 @@ fn open_like(path: &Path, model: &File) -> io::Result<File> {
     Ok(file)
 }
 
-/// Removes all access for users outside a regular file's group. Ignores a link, such as `/dev/stdout`.
+/// Removes all access for users outside a regular file's group.
 pub(super) fn exclude_others(path: &Path) -> io::Result<()> {
-    let metadata = fs::symlink_metadata(path)?;
+    let metadata = fs::metadata(path)?;
     match metadata.is_file() && metadata.mode() & 0o007 != 0 {
         true => fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o770)),
         false => Ok(()),

@@ -198,6 +198,7 @@ fn a_crash_leaves_a_marker_and_a_clean_stop_does_not() {
         member.await_serving();
         member
     };
+    std::os::unix::fs::symlink(dir.path().join("target.log"), &log).expect("a link");
     drop(start());
     assert_eq!(std::fs::metadata(&log).expect("the log exists").permissions().mode() & 0o777, 0o600);
     (0..2).for_each(|_| ends(start()));

@@ -33,7 +33,9 @@ impl Writer {
     pub(crate) fn open(path: &Path, rotation: Option<&Rotation>) -> io::Result<Writer> {
         let file = LogFile::open_private(path, rotation)?;
         let (mut flag, mut is_interrupted, mut is_torn) = (None, false, false);
-        if let Some(metadata) = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file) {
+        // A link such as `/dev/stdout` may lead to a regular file.
+        let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        if let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) {
             let mut last = [b'\n'];
             let _ = File::open(path).and_then(|file| file.read_at(&mut last, metadata.len().saturating_sub(1)));
             let path = path.with_file_name(format!(".{}.open", path.file_name().unwrap_or_default().display()));
