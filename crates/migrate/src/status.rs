@@ -20,8 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The blockers that waiting does not resolve.
 const PERMANENT: [&str; 7] =
     ["hash-differs", "fenced", "permission", "other-cluster", "split-cluster", "etcd-refused", "proxy"];
-/// Waiting ends once such a blocker has been seen this often in a row. A member that has just started can reject a
-/// token.
+/// Waiting ends once such a blocker has been seen this often in a row. A member that has just started can reject a token.
 const PERMANENT_ROUNDS: usize = 3;
 
 pub(crate) const COMMAND: Command = Command {

@@ -1,7 +1,6 @@
 //! Decides how members bootstrap, join and replace themselves under `--initial-cluster-state=auto`.
 //!
-//! Every process describes itself in a [`Report`]. The shell collects these into a [`Survey`], and acts on the
-//! decision:
+//! Every process describes itself in a [`Report`]. The shell collects these into a [`Survey`], and acts on the decision:
 //!
 //! - An [`Applicant`] is a process without data. It asks the leader to admit it, or bootstraps with the others.
 //! - The leader turns each request into one membership change, and later promotes the learner.

@@ -521,8 +521,8 @@ impl Node {
         Ok(())
     }
 
-    /// Returns whether this member is superseded, or its log failed in a cluster with other voters. They see it as
-    /// down, and it cannot lead.
+    /// Returns whether this member is superseded, or its log failed in a cluster with other voters. They see it as down,
+    /// and it cannot lead.
     fn is_cut_off(&self) -> bool {
         self.mode == Mode::Superseded || self.mode == Mode::Failed && !self.group.is_sole_voter()
     }

@@ -46,7 +46,7 @@ use cetera_proto::services::Kind;
 use cetera_services::budget::Budget;
 use cetera_services::status::{Code, other};
 pub use cetera_services::test_frontend as memory;
-use cetera_services::transport::{CallId, CallMetadata, Inbound, Outbound, PeerIdentity, Services, Status};
+use cetera_services::transport::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
 
 use self::call::{Call, Calls, Sent, decoded_bytes, metadata_bytes};
 use self::ledger::{Account, AccountCharge, Ledger};
@@ -74,7 +74,7 @@ pub(crate) struct Frontend {
     is_removed: Cell<bool>,
     spare: buffered::Spare,
     pub(crate) counters: Arc<FrontendCounters>,
-    observer: RequestObserver,
+    pub(crate) observer: RequestObserver,
     pub(crate) memory: Arc<Budget>,
 }
 
@@ -186,11 +186,6 @@ impl Frontend {
     /// Returns whether so many messages wait for the services that streams should hold back further ones.
     pub(crate) fn is_backlogged(&self) -> bool {
         self.inner.borrow().queue.len() > BACKLOG_MESSAGES
-    }
-
-    /// Logs an HTTP request that was denied before it became a call.
-    pub(crate) fn denied(&self, peer: Option<Arc<PeerIdentity>>, path: &str, reason: &str) {
-        self.observer.denied(peer, path, reason);
     }
 
     pub(crate) fn half_close(&self, call: CallId) {

@@ -102,7 +102,8 @@ impl HttpService for Endpoints {
         // The host list prevents DNS rebinding. TLS does not need it, because the certificate would not match.
         let client_info = request.extensions().get::<ClientInfo>();
         let is_secure = client_info.is_some_and(|client_info| client_info.is_secure);
-        let deny = |reason| frontend.denied(client_info.map(|it| Arc::clone(&it.peer)), request.uri().path(), reason);
+        let deny =
+            |reason| frontend.observer.denied(client_info.map(|it| Arc::clone(&it.peer)), request.uri().path(), reason);
         if !is_secure && !self.access.allows_host(&host) {
             deny("the host is not in --host-whitelist");
             let page = Page::text(StatusCode::MISDIRECTED_REQUEST, misdirected(&host));

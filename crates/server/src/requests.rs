@@ -161,6 +161,7 @@ impl RequestObserver {
         }
     }
 
+    /// Logs an HTTP request that was denied before it became a call.
     pub(crate) fn denied(&self, peer: Option<Arc<PeerIdentity>>, path: &str, reason: &str) {
         if let Some(audit) = &self.audit {
             audit.add(Line::of_page(peer, path, reason));

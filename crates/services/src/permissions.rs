@@ -156,8 +156,8 @@ impl<N: NodeAccess> Context<N> {
         tokens::assigned_at(token).is_some_and(|index| is_unapplied(index) || may_be_revoked)
     }
 
-    /// Returns whether `method` grants root privileges whatever the auth revision of the token, and no later step of
-    /// the RPC would notice a password change that this member has yet to apply.
+    /// Returns whether `method` grants root privileges whatever the auth revision of the token, and no later step of the
+    /// RPC would notice a password change that this member has yet to apply.
     fn needs_current_password(&self, method: &Method) -> bool {
         match method.id {
             // These must work without a quorum. They then reveal only a state in which the token is valid.

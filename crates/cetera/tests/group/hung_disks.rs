@@ -49,8 +49,7 @@ fn readiness(place: &Place) -> String {
     page(place, "/readyz")
 }
 
-/// Starts a `grpc-proxy` for both members, and a watch of `key` that it serves from `first`. The watch requires a
-/// leader.
+/// Starts a `grpc-proxy` for both members, and a watch of `key` that it serves from `first`. The watch requires a leader.
 fn watch_through_proxy(first: &Place, second: &Place, dir: &Path) -> (Member, Member) {
     let (address, endpoints) = (free_address(), format!("{},{}", first.client, second.client));
     let mut proxy = Command::new(CETERA);

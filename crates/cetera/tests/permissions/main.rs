@@ -164,8 +164,7 @@ async fn a_sample_of_every_rpc_is_authorized_correctly() {
     check_matrix("sample", &table::sample()).await;
 }
 
-/// a signed token is valid for one auth revision. Tests start in alphabetical order, so this slow one comes
-/// first.
+/// a signed token is valid for one auth revision. Tests start in alphabetical order, so this slow one comes first.
 #[tokio::test]
 #[ignore = "slow: run ./scripts/test --all"]
 async fn an_auth_change_invalidates_signed_tokens() {

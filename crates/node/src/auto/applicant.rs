@@ -192,8 +192,8 @@ impl Applicant {
         self.plan.members.iter().flat_map(|member| &member.peer_urls)
     }
 
-    /// Returns the peers that may hold data. A caller counts only if it lists this process, because it may be dialing
-    /// an address that its cluster no longer owns.
+    /// Returns the peers that may hold data. A caller counts only if it lists this process, because it may be dialing an
+    /// address that its cluster no longer owns.
     fn holders<'a>(&self, survey: &'a Survey) -> Vec<(&'a String, &'a Report)> {
         let is_known = |url: &String| self.listed_urls().chain(&self.learned).any(|known| known == url);
         let members = survey.reports().filter(|(_, report)| report.phase() == Phase::Member);
@@ -265,8 +265,7 @@ impl Applicant {
         }
     }
 
-    /// Returns the other listed members, if all of them describe the same new cluster and no other member may have
-    /// data.
+    /// Returns the other listed members, if all of them describe the same new cluster and no other member may have data.
     fn empty_peers<'a>(&self, survey: &'a Survey) -> Result<Vec<&'a Report>, String> {
         let (mut peers, mut problems) = (Vec::new(), Vec::new());
         for member in &self.plan.members {

@@ -1,5 +1,4 @@
-//! Connects the loop to [`crate::history`]: filters and stamps messages, and has the first leader commit the history's
-//! ID.
+//! Connects the loop to [`crate::history`]: filters and stamps messages, and has the first leader commit the history's ID.
 
 use cetera_proto::ceterapb::{HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
@@ -39,8 +38,7 @@ impl Node {
         admission == Admission::Accept
     }
 
-    /// Sends a message. A member of another history gets an empty message in place of each state report, and nothing
-    /// else.
+    /// Sends a message. A member of another history gets an empty message in place of each state report, and nothing else.
     pub(super) fn send(&self, to: u64, body: Body, effects: &mut Effects) {
         match body {
             body if !self.peers.is_foreign(to) => effects.messages.push(self.message(to, Some(body))),
@@ -115,8 +113,7 @@ impl Node {
         }
     }
 
-    /// Saves a newly decided ID and updates the published status. Must run before the effects of a step are carried
-    /// out.
+    /// Saves a newly decided ID and updates the published status. Must run before the effects of a step are carried out.
     pub(super) fn settle_history(&mut self) -> Result<(), Fatal> {
         self.peers.save().map_err(fatal)?;
         let patience_ms = limits::ISOLATION_ELECTIONS * self.config.election_ms;

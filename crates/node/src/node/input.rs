@@ -199,8 +199,7 @@ impl Node {
             Some(Body::LeaseAsk(batch)) if is_member => self.on_forwarded_leases(from, batch, effects),
             Some(Body::LeaseAnswer(response)) if is_member => self.on_lease_response(response, effects),
             Some(Body::StateReport(mut report)) if is_member => {
-                // Members that lack the restored data agree with each other, and must not outvote the ones that have
-                // it.
+                // Members that lack the restored data agree with each other, and must not outvote the ones that have it.
                 if !self.peers.trusts_state_of(History::of(history.as_ref())) {
                     report.states.clear();
                 }

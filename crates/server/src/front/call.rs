@@ -157,7 +157,7 @@ impl Call {
     /// connection that accumulates other responses is eventually evicted.
     pub(crate) fn admits_response(&self, len: usize) -> bool {
         use MethodId as M;
-        // The services fit these to the budget. So they do with the ranges of the gateway, which reads them in parts.
+        // The services already limit these responses, including ranges that the gateway reads in parts.
         let is_paced = matches!(self.method.id, M::Watch | M::RangeStream | M::Snapshot | M::LeaseKeepAlive)
             || self.method.id == M::Range && matches!(self.sink, Sink::Local(_));
         if len < REJECTED_BYTES_MIN || is_paced {

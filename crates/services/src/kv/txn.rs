@@ -19,7 +19,7 @@ use crate::service::CallResult;
 use crate::status::{Code, other};
 use crate::transport::{CallId, Status};
 
-/// A transaction of this length has too few elements to be worth reading twice.
+/// A transaction of this length is cheap to decode, so it is not screened first.
 const UNSCREENED_BYTES_MAX: usize = 8 << 10;
 
 impl Kv {
