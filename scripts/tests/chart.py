@@ -1,5 +1,6 @@
 """Lints and renders the Helm chart with several sets of values. scripts/lint runs this with helm on the PATH."""
 
+import copy
 import json
 import re
 import subprocess
@@ -13,6 +14,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "packaging/helm/cetera"
 RELEASED = ROOT / "crates/cetera/tests/released/c906508c"
+RUNBOOKS = "docs/operations/alerts.md"
 Object = dict[str, Any]
 
 # Generating the peer certificate is the slowest part of rendering.
@@ -56,6 +58,10 @@ def pods(objects: list[Object]) -> list[Object]:
     """Returns the pods and pod templates, with the members' first."""
     kinds = ("StatefulSet", "Job", "Pod")
     return [item["spec"].get("template", item) for kind in kinds for item in objects if item["kind"] == kind]
+
+
+def alerts(objects: list[Object]) -> list[Object]:
+    return [rule for group in find(objects, "PrometheusRule")["spec"]["groups"] for rule in group["rules"]]
 
 
 def variables(pod: Object) -> Object:
@@ -167,19 +173,48 @@ class Chart(unittest.TestCase):
             "tls.client.existingSecret=a,tls.client.certManager.issuerRef.name=b",
             "tls.peer.enabled=false,auth.existingSecret=root",
             "metrics.prometheusRule.enabled=true",
+            "metrics.prometheusRule.runbookURL=https://example.com/alerts.html#top",
         ):
             with self.subTest(setting), self.assertRaisesRegex(HelmError, setting.partition("=")[0]):
                 render(OWN_CERTIFICATE, f"--set={setting}")
 
     def test_alerts_select_the_scraped_job(self) -> None:
         job = find(self.everything, "ServiceMonitor")["spec"]["endpoints"][0]["relabelings"][0]["replacement"]
-        for rule in find(self.everything, "PrometheusRule")["spec"]["groups"][0]["rules"]:
+        for rule in alerts(self.everything):
             self.assertIn(f'{{job="{job}"}}', rule["expr"])
             self.assertNotIn("}{", rule["expr"])
 
-    def test_alerts_equal_the_manuals(self) -> None:
-        (rules,) = re.findall(r"```yaml\n(groups:.*?)```", (ROOT / "docs/operations/monitoring.md").read_text(), re.S)
-        self.assertEqual((CHART / "files/alerts.yaml").read_text(), rules, "update the chart's files/alerts.yaml")
+    def test_each_alert_has_a_severity_a_summary_and_a_runbook(self) -> None:
+        parts = re.split(r"^## (Cetera\w+)\n", (ROOT / RUNBOOKS).read_text(), flags=re.M)
+        sections = dict(zip(parts[1::2], parts[2::2], strict=True))
+        rules = alerts(self.everything)
+        self.assertCountEqual(parts[1::2], [rule["alert"] for rule in rules], f"{RUNBOOKS} needs one section per alert")
+        for rule in rules:
+            name = rule["alert"]
+            with self.subTest(name):
+                severity = rule["labels"]["severity"]
+                self.assertIn(severity, ("critical", "warning", "info"))
+                self.assertIn(f"Severity: {severity}.", sections[name])
+                self.assertRegex(parts[0], rf"(?m)^\| `{severity}` \|.*\[{name}\]\(#{name.lower()}\)")
+                # The job tells the clusters of one Prometheus apart.
+                self.assertIn("{{ $labels.job }}", rule["annotations"]["summary"])
+                self.assertEqual(rule["annotations"]["runbook_url"], f"{RUNBOOKS}#{name.lower()}")
+
+    def test_the_runbook_url_replaces_only_the_page(self) -> None:
+        for url, page in (
+            ("https://example.com/operations/alerts.html", "https://example.com/operations/alerts.html"),
+            ("https://example.com/a b?c=$1&d=\\1: '\"%s<é>", "https://example.com/a b?c=$1&d=\\1: '\"%s<é>"),
+            ("https://example.com/{{ up }}", "https://example.com/%7B%7B up %7D%7D"),
+            ("", RUNBOOKS),
+            # Null removes the value, which is also absent after `--reuse-values` from an older release.
+            (None, RUNBOOKS),
+        ):
+            metrics = EVERYTHING["metrics"] | {"prometheusRule": {"enabled": True, "runbookURL": url}}
+            expected = copy.deepcopy(alerts(self.everything))
+            for rule in expected:
+                rule["annotations"]["runbook_url"] = f"{page}#{rule['alert'].lower()}"
+            with self.subTest(url):
+                self.assertEqual(alerts(render(OWN_CERTIFICATE, values={"metrics": metrics})), expected)
 
     def test_the_app_version_is_the_servers(self) -> None:
         version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]

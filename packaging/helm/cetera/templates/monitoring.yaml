@@ -31,8 +31,14 @@ metadata:
 spec:
   {{- /* Without the job, the rules would also match other releases and Kubernetes' own etcd. */}}
   {{- $rules := .Files.Get "files/alerts.yaml" | replace `{job="cetera"}` "" | fromYaml }}
+  {{- /* After `--reuse-values`, the value can be absent. Prometheus would expand double braces in an annotation. */}}
+  {{- $page := .Values.metrics.prometheusRule.runbookURL | default "" | replace "{" "%7B" | replace "}" "%7D" }}
   {{- range (first $rules.groups).rules }}
     {{- $_ := set . "expr" (regexReplaceAll `\b(up|(cetera|etcd|process)_\w+)\b` .expr (printf "${1}{job=%q}" $job)) }}
+    {{- if $page }}
+      {{- $section := splitList "#" .annotations.runbook_url | last }}
+      {{- $_ := set .annotations "runbook_url" (print $page "#" $section) }}
+    {{- end }}
   {{- end }}
   {{- toYaml $rules | nindent 2 }}
 {{- end }}
