@@ -29,6 +29,8 @@ const REQUEST_BYTES: usize = 256 << 10;
 const COPIES_MAX: usize = 20;
 const ELEMENT_BYTES_MAX: usize = 2 << 10;
 const FIXED_BYTES_MAX: usize = 3 << 20;
+/// A snapshot may also allocate what the member charges to its memory budget for it.
+const SNAPSHOT_BYTES: usize = 4 << 20;
 
 /// The RPCs that always have a line in the audit log, and those that have one only if they are denied.
 const LOGGED: &str = "Put DeleteRange Txn Compact LeaseGrant LeaseRevoke MemberAdd MemberRemove MemberUpdate
@@ -117,8 +119,8 @@ impl Run {
         text.parse().expect("a number")
     }
 
-    fn check_heap(&mut self, what: &str, len: usize, elements: usize) {
-        let (growth, allowed) = (self.heap_growth(), COPIES_MAX * len + ELEMENT_BYTES_MAX * elements + FIXED_BYTES_MAX);
+    fn check_heap(&mut self, what: &str, len: usize, work_bytes: usize) {
+        let (growth, allowed) = (self.heap_growth(), COPIES_MAX * len + work_bytes + FIXED_BYTES_MAX);
         if growth > allowed {
             self.wrong.push(format!("{what}: {len} bytes allocated {growth}, but may allocate {allowed}"));
         }
@@ -149,7 +151,9 @@ impl Run {
         };
         self.deployment.assert_alive(&what);
         let error = error.ok().flatten().unwrap_or_else(|| panic!("{what} got no response"));
-        self.check_heap(&what, len, if user.is_some() { request.elements } else { 0 });
+        let work_bytes =
+            if method.id == MethodId::Snapshot { SNAPSHOT_BYTES } else { ELEMENT_BYTES_MAX * request.elements };
+        self.check_heap(&what, len, if user.is_some() { work_bytes } else { 0 });
         assert!(request.elements == 0 || user.is_none() || error.is_empty(), "{what}: {error}");
         self.executed.extend(error.is_empty().then_some(method.id));
         let is_disabled = method.id == MethodId::AuthDisable && error.is_empty();
