@@ -178,6 +178,8 @@ pub enum Event {
     Stranger(History),
     /// What the backup archive shows about this member's history.
     Archive(Box<ArchiveEvidence>),
+    /// Like `Join`, with the reports of other voters, whose protection the applicant must also match.
+    JoinBeside(Ticket, Box<Report>, Vec<Report>),
 }
 
 /// The reason that the node did not complete a request. `E:` names the corresponding etcd error.

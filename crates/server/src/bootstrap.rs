@@ -159,6 +159,7 @@ pub(crate) fn start_with(
             is_auto: config.is_auto(),
             token: Policy::hash_token(&config.initial_cluster_token),
             verifies_peers: config.verifies_peers(),
+            encrypts_clients: cetera_node::auto::are_secure(&config.advertise_client),
             verifies_clients: config.verifies_clients(),
             peer_exposure: exposure(&config.listen_peer),
             client_exposure: exposure(config.listen_client.iter().chain(&config.listen_client_http)),

@@ -33,6 +33,8 @@ pub struct Policy {
     pub verifies_peers: bool,
     /// How many members may catch up at once. Learners that an operator added do not count.
     pub max_learners: usize,
+    /// Whether all advertised client URLs use TLS.
+    pub encrypts_clients: bool,
     /// Whether clients need a certificate.
     pub verifies_clients: bool,
     pub peer_exposure: Exposure,
@@ -42,6 +44,32 @@ pub struct Policy {
 impl Policy {
     pub fn hash_token(token: &str) -> u64 {
         cetera_state::id::member_id(&[], token, None)
+    }
+
+    /// Records in a process's report how well it protects the data.
+    pub(crate) fn describe(self, report: &mut Report) {
+        (report.verifies_peers, report.verifies_clients) = (Some(self.verifies_peers), Some(self.verifies_clients));
+        report.encrypts_clients = Some(self.encrypts_clients);
+        report.set_peer_exposure(self.peer_exposure);
+        report.set_client_exposure(self.client_exposure);
+    }
+
+    /// Adds each protection that at least half of the voters have, counting the leader, which has this policy.
+    fn raised_to(self, voters: &[Report]) -> Policy {
+        let voters: Vec<_> =
+            voters.iter().filter(|it| it.phase() == Phase::Member && it.verifies_peers.is_some()).collect();
+        let are_many = |has: &dyn Fn(&Report) -> bool| 2 * voters.iter().filter(|it| has(it)).count() > voters.len();
+        let exposure = |own: Exposure, of: fn(&Report) -> Exposure| {
+            let common = voters.iter().map(|it| of(it)).filter(|&limit| are_many(&|it| of(it) <= limit));
+            common.fold(own, Exposure::min)
+        };
+        Policy {
+            verifies_peers: self.verifies_peers || are_many(&Report::verifies_peers),
+            verifies_clients: self.verifies_clients || are_many(&Report::verifies_clients),
+            peer_exposure: exposure(self.peer_exposure, Report::peer_exposure),
+            client_exposure: exposure(self.client_exposure, Report::client_exposure),
+            ..self
+        }
     }
 }
 
@@ -144,6 +172,8 @@ pub(crate) struct Admission<'a> {
     /// All members except the leader.
     pub(crate) progress: &'a [MemberProgress],
     pub(crate) attendance: &'a Attendance,
+    /// The reports of other voters. They matter only if these protect the data better than the leader.
+    pub(crate) voters: &'a [Report],
 }
 
 impl Admission<'_> {
@@ -237,9 +267,8 @@ impl Admission<'_> {
         Ok(())
     }
 
-    /// Checks that the applicant would protect the data as well as most voters do. This member's flags stand for
-    /// theirs. The replacement of a member without TLS needs none, so that a change of the flags can roll through the
-    /// cluster.
+    /// Checks that the applicant would protect the data as well as most voters do. The replacement of a member without
+    /// TLS needs none, so that a change of the flags can roll through the cluster.
     fn check_protection(&self, applicant: &Report, old: &[&Member]) -> Result<(), JoinReply> {
         let members = self.membership.list();
         let needs_tls = |urls: fn(&Member) -> Vec<String>| {
@@ -247,7 +276,8 @@ impl Admission<'_> {
             let (secure, plain): (Vec<_>, Vec<_>) = voters.partition(|voter| are_secure(&urls(voter)));
             secure.len() > plain.len() && old.iter().all(|it| urls(it).is_empty() || are_secure(&urls(it)))
         };
-        let Policy { verifies_peers, verifies_clients, peer_exposure, client_exposure, .. } = self.policy;
+        let Policy { verifies_peers, verifies_clients, peer_exposure, client_exposure, .. } =
+            self.policy.raised_to(self.voters);
         let has_client_tls = needs_tls(|member| member.client_urls.clone());
         let baseline = Baseline {
             peers: Port {

@@ -97,12 +97,8 @@ impl Applicant {
     }
 
     /// Reports how this process would protect the data. `policy` is the one that it would have as a leader.
-    pub fn describe(&mut self, policy: Policy, encrypts_clients: bool) {
-        let report = &mut self.report;
-        (report.verifies_peers, report.verifies_clients) = (Some(policy.verifies_peers), Some(policy.verifies_clients));
-        report.encrypts_clients = Some(encrypts_clients);
-        report.set_peer_exposure(policy.peer_exposure);
-        report.set_client_exposure(policy.client_exposure);
+    pub fn describe(&mut self, policy: Policy) {
+        policy.describe(&mut self.report);
     }
 
     pub fn report(&self) -> &Report {

@@ -102,8 +102,7 @@ pub struct Report {
     /// Whether it may replace a member that has the same name at another address.
     #[prost(bool, tag = "20")]
     pub may_displace: bool,
-    /// Whether it would require certificates from peers. The shell sets the fields from here on, and older releases
-    /// omit them.
+    /// Whether it requires certificates from peers. Older releases omit the fields from here on.
     #[prost(bool, optional, tag = "31")]
     pub verifies_peers: Option<bool>,
     /// Whether all of its advertised client URLs use TLS.

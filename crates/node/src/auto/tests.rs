@@ -23,6 +23,7 @@ const POLICY: Policy = Policy {
     token: 7,
     verifies_peers: false,
     max_learners: 1,
+    encrypts_clients: false,
     verifies_clients: false,
     peer_exposure: Exposure::TlsOnly,
     client_exposure: Exposure::Host,
@@ -74,10 +75,15 @@ impl Leader {
 
     #[track_caller]
     fn assert_decides(&self, policy: Policy, is_auth_enabled: bool, applicant: &Report, expected: &str) {
-        let Leader(membership, progress, attendance) = self;
-        let admission = Admission { cluster_id: CLUSTER, policy, is_auth_enabled, membership, progress, attendance };
-        let found = format!("{:?}", admission.next_action(applicant));
+        let found = self.decide(policy, is_auth_enabled, &[], applicant);
         assert!(found.contains(expected), "{applicant:?} with {policy:?}: {found}");
+    }
+
+    fn decide(&self, policy: Policy, is_auth_enabled: bool, voters: &[Report], applicant: &Report) -> String {
+        let Leader(membership, progress, attendance) = self;
+        let admission =
+            Admission { cluster_id: CLUSTER, policy, is_auth_enabled, membership, progress, attendance, voters };
+        format!("{:?}", admission.next_action(applicant))
     }
 }
 
@@ -126,6 +132,27 @@ fn an_applicant_needs_the_protection_that_the_voters_have() {
     ] {
         leader.assert_decides(policy, false, &applicant, expected);
     }
+
+    // A weak leader does not lower the standard of half the voters.
+    let described = |policy: Policy, mut report| {
+        policy.describe(&mut report);
+        report
+    };
+    let strong = Policy { encrypts_clients: true, ..strict };
+    for (weak, refusal) in [
+        (Policy { verifies_peers: false, ..strong }, "peer certificates"),
+        (Policy { verifies_clients: false, ..strong }, "client certificates"),
+        (Policy { peer_exposure: Exposure::Network, ..strong }, "listens for peers"),
+        (Policy { client_exposure: Exposure::Network, ..strong }, "listens for clients"),
+    ] {
+        for (voters, expected) in
+            [(&[strong][..], refusal), (&[strong, strong, weak], refusal), (&[strong, weak], "Add(")]
+        {
+            let voters: Vec<_> = voters.iter().map(|&policy| described(policy, Report::default())).collect();
+            let found = leader.decide(weak, false, &voters, &described(weak, new()));
+            assert!(found.contains(expected), "{voters:?}: {found}");
+        }
+    }
 }
 
 #[test]
@@ -142,7 +169,7 @@ fn an_empty_cluster_starts_only_with_equally_protected_members() {
             election_ms: 1,
         };
         let mut applicant = Applicant::new(plan, id, 0);
-        applicant.describe(POLICY, encrypts_clients);
+        applicant.describe(Policy { encrypts_clients, ..POLICY });
         applicant
     };
     for (origin, encrypts_clients, starts) in

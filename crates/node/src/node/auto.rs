@@ -9,7 +9,7 @@ use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use super::{Mode, Node};
 use crate::auto::admission::{Action, Admission};
 use crate::auto::{JoinReply, Listed, Phase, Policy, Report};
-use crate::event::Effects;
+use crate::event::{Effects, Reply, Ticket};
 use crate::history::History;
 use crate::nospace::db_bytes;
 use crate::standing::{Cause, Evidence, Standing};
@@ -38,7 +38,7 @@ impl Node {
         let is_outgrown = self.stop().is_some_and(|stop| stop.cause == Cause::Outgrown);
         let archived = self.retention.unarchived.map_or(0, |unarchived| unarchived.after);
         let alarms: BTreeSet<i32> = self.state.alarms().iter().map(|alarm| alarm.alarm).collect();
-        Report {
+        let mut report = Report {
             phase: if is_unstarted { Phase::Unstarted } else { Phase::Member }.into(),
             name,
             peer_urls,
@@ -68,7 +68,9 @@ impl Node {
             has_unfit_disk: self.disks.is_full || self.disks.is_stalled,
             is_lost: self.disks.loss.is_some(),
             ..Report::default()
-        }
+        };
+        self.config.joins.describe(&mut report);
+        report
     }
 
     fn problem(&self) -> String {
@@ -125,7 +127,7 @@ impl Node {
     }
 
     /// Proposes the next change for an applicant, if there is one.
-    pub(super) fn admit_applicant(&mut self, applicant: &Report, effects: &mut Effects) -> JoinReply {
+    pub(super) fn on_join(&mut self, ticket: Ticket, applicant: &Report, voters: &[Report], effects: &mut Effects) {
         self.as_leader.attendance.enter(self.group.term());
         let is_new = !self.state.members().iter().any(|member| member.name == applicant.name);
         let action = self.check_automatic_changes(is_new).and_then(|()| {
@@ -136,12 +138,13 @@ impl Node {
                 membership: self.state.membership(),
                 progress: &self.progress(),
                 attendance: &self.as_leader.attendance,
+                voters,
             };
             admission.next_action(applicant)
         });
         let reply =
             action.map(|action| self.propose_action(&action, effects)).err().unwrap_or_else(JoinReply::in_progress);
-        JoinReply { applicant: applicant.member_id, ..reply }
+        effects.replies.push((ticket, Reply::Join(JoinReply { applicant: applicant.member_id, ..reply }.into())));
     }
 
     /// Promotes or removes a learner that joined by itself. Called on every tick.

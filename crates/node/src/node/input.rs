@@ -97,10 +97,8 @@ impl Node {
             Event::Job(done) => self.job_done(done, effects)?,
             Event::Migration(event) => self.on_migration_event(event, effects),
             Event::Report(ticket) => effects.replies.push((ticket, Reply::Report(self.report().into()))),
-            Event::Join(ticket, applicant) => {
-                let reply = self.admit_applicant(&applicant, effects);
-                effects.replies.push((ticket, Reply::Join(reply.into())));
-            }
+            Event::Join(ticket, applicant) => self.on_join(ticket, &applicant, &[], effects),
+            Event::JoinBeside(ticket, applicant, voters) => self.on_join(ticket, &applicant, &voters, effects),
             Event::Stop => {
                 self.record_commit(effects);
                 self.mode = Mode::Stopped;

@@ -9,7 +9,7 @@ use cetera_config::{Config, Founding, found, urls};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_net::supervisor::Supervisor;
-use cetera_node::auto::{Applicant, Joined, Outcome, Plan, Report, Step, are_secure};
+use cetera_node::auto::{Applicant, Joined, Outcome, Plan, Report, Step};
 use cetera_node::recovery::{self, Start};
 use cetera_state::EMPTY_ORIGIN;
 use cetera_storage::vfs::Vfs;
@@ -64,7 +64,7 @@ impl Application<'_> {
             election_ms: self.config.election_ms,
         };
         let mut applicant = Applicant::new(plan, start.nonce, clock::now_ms());
-        applicant.describe(start.joins, are_secure(&self.config.advertise_client));
+        applicant.describe(start.joins);
         self.publish(applicant.report());
         let (lobby, calls) = Lobby::for_peers(self.listeners, self.tls, self.overview)?;
         if self.is_retired {

@@ -118,15 +118,39 @@ fn with_auth_and_no_peer_certificates_only_known_addresses_join() {
     site.await_full_strength();
 }
 
-#[test]
-fn with_auth_a_verified_peer_joins_at_a_new_address() {
-    let mut site = with_auth(Site::new(1));
+fn with_peer_tls(mut site: Site) -> Site {
     site.places.iter_mut().for_each(|place| place.peer = place.peer.replace("http:", "https:"));
     for (flag, file) in [("cert", "usual"), ("key", "usual"), ("trusted-ca", "ca")] {
         site.flags
             .push(format!("--peer-{flag}-file={}/../tls/tests/certificates/{file}.pem", env!("CARGO_MANIFEST_DIR")));
     }
-    let mut site = Site { size: 2, ..site.bootstrap() };
+    site
+}
+
+#[test]
+fn with_auth_a_verified_peer_joins_at_a_new_address() {
+    let mut site = Site { size: 2, ..with_peer_tls(with_auth(Site::new(1))).bootstrap() };
     site.start(1, &[]);
     site.await_full_strength();
+}
+
+#[test]
+fn one_weak_member_neither_starts_a_cluster_nor_admits_another() {
+    let mut site = with_peer_tls(Site::new(2));
+    let plain = |at: usize, spare: usize| {
+        format!("--listen-peer-urls={},{}", site.places[at].peer, site.places[spare].peer.replace("https:", "http:"))
+    };
+    let (second, third) = (plain(1, 3), plain(2, 4));
+    site.start(0, &[]);
+    site.start(1, &[&second, "--initial-cluster-state=new"]);
+    site.await_status(0, "m1 would protect the data less than m0");
+
+    let mut site = site.bootstrap();
+    site.start(1, &[&second]);
+    site.await_full_strength();
+    let endpoints = format!("--endpoints={}", site.endpoints());
+    site.ctl(0, &["move-leader", &site.id(0, 1), &endpoints]);
+    site.size = 3;
+    site.start(2, &[&third]);
+    site.await_status(2, "It also listens for peers without TLS");
 }

@@ -3,13 +3,15 @@
 //! The request only names peer URLs. The leader acts on the report that it fetches from them, so a caller cannot claim
 //! an address that it does not have, and a request that arrives late has no effect.
 
+use std::collections::BTreeMap;
+
 use cetera_config::Url;
 use cetera_log as log;
-use cetera_node::auto::{JoinReply, Listed, Report};
+use cetera_node::auto::{JoinReply, Listed, Report, are_secure};
 use cetera_node::event::{Event, Reply};
 
 use crate::node_thread::NodeHandle;
-use crate::overview::REPORT_TIMEOUT;
+use crate::overview::{REPORT_TIMEOUT, survey};
 
 const URLS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 1 << 10;
@@ -31,10 +33,13 @@ pub(super) fn respond(node: &NodeHandle, is_auto: bool, body: &[u8]) -> JoinRepl
         Ok(report) if !(1..=NAME_BYTES_MAX).contains(&report.name.len()) => {
             JoinReply::refused(format!("Its --name must have between 1 and {NAME_BYTES_MAX} bytes."))
         }
-        Ok(report) => match node.request(|ticket| Event::Join(ticket, report.into()), REPORT_TIMEOUT) {
-            Some(Reply::Join(reply)) => *reply,
-            _ => not_leader(),
-        },
+        Ok(report) => {
+            let voters = secure_voters(node);
+            match node.request(|ticket| Event::JoinBeside(ticket, report.into(), voters), REPORT_TIMEOUT) {
+                Some(Reply::Join(reply)) => *reply,
+                _ => not_leader(),
+            }
+        }
         Err(error) => {
             log::warning!("cannot reach a member that asks to join", "error" = error);
             JoinReply::refused(
@@ -43,6 +48,18 @@ pub(super) fn respond(node: &NodeHandle, is_auto: bool, body: &[u8]) -> JoinRepl
             )
         }
     }
+}
+
+/// Returns the reports of the other connected voters, unless no member uses TLS.
+fn secure_voters(node: &NodeHandle) -> Vec<Report> {
+    let members = node.published().members.clone();
+    if !members.iter().any(|member| are_secure(&member.peer_urls) || are_secure(&member.client_urls)) {
+        return Vec::new();
+    }
+    let voters = members.iter().filter(|member| !member.is_learner && node.connected_since_ms(member.id).is_some());
+    let (survey, _) = survey(voters.flat_map(|member| member.peer_urls.clone()).collect(), 1);
+    let by_member: BTreeMap<_, _> = survey.reports().map(|(_, report)| (report.member_id, report.clone())).collect();
+    by_member.into_values().collect()
 }
 
 /// Returns the report of the one process that listens at all `urls`.
