@@ -105,6 +105,8 @@ impl LogFile {
         }
         // The handle stays open, so that the reader of a pipe does not see it end.
         let _created = rotation::open_private(path)?;
+        // Rotation must replace a link's target, and not the link. A link to a pipe may have no canonical path.
+        let path = &*std::fs::canonicalize(path).ok().filter(|it| it.is_file()).unwrap_or_else(|| path.to_owned());
         let backups = rotation::list_backups(path).unwrap_or_default();
         for file in backups.iter().map(|backup| &**backup).chain([path]) {
             if let Err(error) = rotation::exclude_others(file) {

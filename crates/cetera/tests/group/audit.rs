@@ -159,12 +159,13 @@ fn a_deletion_can_be_traced_through_its_lease() {
 #[test]
 fn the_logs_are_private_and_show_no_password_in_a_name() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
+    let (place, log) = (Place::new("one", dir.path()), dir.path().join("link.log"));
     let (flag, server_log) = (format!("--audit-log={}", log.display()), dir.path().join("server.log"));
     let outputs = format!("--log-outputs=stderr,{}", server_log.display());
     let rotation = r#"--log-rotation-config-json={"maxsize":1,"compress":true}"#;
     let flags = [&flag, &cluster(&[&place]), &outputs, rotation, "--enable-log-rotation", "--bcrypt-cost=4"];
-    // A collector's group keeps its access.
+    // Rotation keeps a link, and a collector's group keeps its access.
+    std::os::unix::fs::symlink(dir.path().join("audit.log"), &log).expect("a link");
     std::fs::write(&log, "").expect("a file");
     std::fs::set_permissions(&log, std::fs::Permissions::from_mode(0o644)).expect("a mode");
     let member = place.start(&flags);
@@ -187,6 +188,7 @@ fn the_logs_are_private_and_show_no_password_in_a_name() {
         if files.iter().any(|(name, _)| name.ends_with(".gz")) { Ok(modes) } else { Err(modes) }
     });
     assert!(modes.iter().all(|mode| *mode == 0o640), "{modes:?}");
+    assert!(log.is_symlink());
 }
 
 #[test]
