@@ -28,6 +28,9 @@ pub(crate) struct Bucket {
     pub(crate) instance_credentials: bool,
     /// `None` leaves the choice to the store's responses.
     pub(crate) addressing: Option<Addressing>,
+    /// The kind of server-side encryption to request, as S3 names it.
+    pub(crate) sse: Option<String>,
+    pub(crate) sse_kms_key_id: Option<String>,
 }
 
 /// Where requests carry the bucket's name.
@@ -119,15 +122,27 @@ fn parse_s3(rest: &str) -> Result<(String, Bucket), String> {
             "addressing" if value == "virtual" => bucket.addressing.replace(Addressing::Virtual).is_some(),
             "addressing" => return Err("addressing must be path or virtual".to_owned()),
             "credentials" if value == "instance" => std::mem::replace(&mut bucket.instance_credentials, true),
+            "sse" if matches!(&*value, "AES256" | "aws:kms" | "aws:kms:dsse") => {
+                bucket.sse.replace(value.into_owned()).is_some()
+            }
+            "sse" => return Err("sse must be AES256, aws:kms or aws:kms:dsse".to_owned()),
+            "sse-kms-key-id" if (1..=2_048).contains(&value.len()) && consists_of(&value, ":/-_.") => {
+                bucket.sse_kms_key_id.replace(value.into_owned()).is_some()
+            }
+            "sse-kms-key-id" => return Err("sse-kms-key-id must be the ID, alias or ARN of a key".to_owned()),
             _ => {
                 return Err(format!(
-                    "the only parameters are endpoint, region, addressing and credentials=instance; {USE_VARIABLES}"
+                    "the only parameters are endpoint, region, addressing, sse, sse-kms-key-id and \
+                     credentials=instance; {USE_VARIABLES}"
                 ));
             }
         };
         if repeated {
             return Err(format!("the {key} parameter is repeated"));
         }
+    }
+    if bucket.sse_kms_key_id.is_some() && !bucket.sse.as_ref().is_some_and(|sse| sse.starts_with("aws:kms")) {
+        return Err("sse-kms-key-id needs sse=aws:kms".to_owned());
     }
     Ok((parse_path(path)?, bucket))
 }
@@ -188,6 +203,9 @@ mod tests {
             ("s3://bucket?HIDDEN", "only parameters"),
             ("s3://bucket?credentials=HIDDEN", "only parameters"),
             ("s3://bucket?addressing=HIDDEN", "path or virtual"),
+            ("s3://bucket?sse=HIDDEN", "AES256, aws:kms"),
+            ("s3://bucket?sse=aws:kms&sse-kms-key-id=HIDDEN%0A", "alias or ARN"),
+            ("s3://bucket?sse=AES256&sse-kms-key-id=HIDDEN", "needs sse=aws:kms"),
             ("s3://bucket?region=HIDDEN/", "region"),
             ("s3://bucket?region=a&region=HIDDEN", "repeated"),
             ("s3://bucket?endpoint=HIDDEN:9000", "http:// or https://"),

@@ -76,7 +76,7 @@ impl Backend for S3 {
 
     fn write(&self, path: &str, data: Bytes, mode: Mode) -> Result<(), Failure> {
         let (key, timeout) = (self.0.key(path), self.0.timeout + time_to_send(data.len()));
-        let request = Request::new(Method::PUT, &key).data(data);
+        let request = self.0.new_object(Method::PUT, &key).data(data);
         self.0.publish(&key, request, mode, |request| self.0.spawn(request, bucket::e_tag).wait(timeout).map(drop))
     }
 

@@ -13,6 +13,7 @@ mod migration {
 }
 use migration::fixture;
 
+mod agents;
 mod archive;
 mod disaster;
 mod etcd;

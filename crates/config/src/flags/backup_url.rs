@@ -24,6 +24,8 @@ fn is_harmless(parameter: &str) -> bool {
         Some(("region", value)) => has_only(value, "-_"),
         Some(("addressing", value)) => matches!(value, "path" | "virtual"),
         Some(("credentials", value)) => value == "instance",
+        Some(("sse", value)) => matches!(&*value.replace("%3A", ":"), "AES256" | "aws:kms" | "aws:kms:dsse"),
+        Some(("sse-kms-key-id", value)) => has_only(&value.replace("%3A", ":").replace("%2F", "/"), ":/-_."),
         _ => false,
     }
 }
@@ -45,6 +47,7 @@ mod tests {
             "file:///mnt/etcd@prod/a:b",
             "s3://bucket/prefix?endpoint=http://127.0.0.1:9000&region=eu-west-1&addressing=path",
             "s3://bucket?endpoint=http%3A%2F%2F[::1]%3A9000&credentials=instance",
+            "s3://bucket?sse=aws:kms&sse-kms-key-id=arn:aws:kms:eu-west-1:111122223333:alias/backup",
         ] {
             assert_eq!(shown(url), url);
         }
@@ -60,6 +63,7 @@ mod tests {
             "bucket?region=a&X-Amz-Signature=secret",
             "bucket?credentials=secret",
             "bucket?addressing=secret",
+            "bucket?sse=secret",
             "bucket?endpoint=http://id:secret@host",
             "bucket?endpoint=http://id:secret%40host",
             "bucket?endpoint=http://host?token=secret",

@@ -23,6 +23,8 @@ pub(super) struct Bucket {
     connection: Arc<Connection>,
     /// Empty, or ends in a slash.
     prefix: String,
+    /// The headers that request server-side encryption.
+    encryption: Vec<(&'static str, String)>,
     /// Whether the last write needed `If-None-Match`, which a bucket policy can require.
     needs_condition: AtomicBool,
     /// Whether the store has refused `If-None-Match` with a code that does not say so.
@@ -41,11 +43,21 @@ impl Bucket {
         let probe = listing(&format!("{prefix}{}/", layout::TIMELINES)).query("max-keys", "1");
         let connection = Arc::new(Connection::new(bucket, variables, probe)?);
         let (needs_condition, rejects_condition) = Default::default();
-        Ok(Self { runtime, timeout, connection, prefix, needs_condition, rejects_condition })
+        let encryption = [
+            ("x-amz-server-side-encryption", &bucket.sse),
+            ("x-amz-server-side-encryption-aws-kms-key-id", &bucket.sse_kms_key_id),
+        ];
+        let encryption = encryption.into_iter().filter_map(|(name, value)| Some((name, value.clone()?))).collect();
+        Ok(Self { runtime, timeout, connection, prefix, encryption, needs_condition, rejects_condition })
     }
 
     pub(super) fn key(&self, path: &str) -> String {
         format!("{}{path}", self.prefix)
+    }
+
+    /// Returns a request that starts a new object. S3 rejects the encryption headers on reads and on parts.
+    pub(super) fn new_object(&self, method: Method, key: &str) -> Request {
+        self.encryption.iter().fold(Request::new(method, key), |request, (name, value)| request.header(name, value))
     }
 
     /// Starts a request, whose successful response goes to `read`.

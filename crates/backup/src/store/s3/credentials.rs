@@ -8,7 +8,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential
 use object_store::{BackoffConfig, RetryConfig};
 
 use super::settings::{Environment, Settings};
-use super::transport::{RETRIES, Transport};
+use super::transport::{RETRIES, Route, Transport};
 use crate::location::Bucket;
 use crate::store::failure::Failure;
 
@@ -86,6 +86,13 @@ impl Credentials {
         transport: Transport,
     ) -> Result<Self, String> {
         let (source, mut options) = select(bucket, settings, env)?;
+        let transport = match source {
+            Source::Static | Source::WebIdentity { .. } => transport,
+            // These agents are local. A proxy would see the token, or return its own host's credentials.
+            Source::Container { .. } | Source::Instance => {
+                Transport::new(env.get("AWS_CA_BUNDLE").as_deref(), Route::Direct)?
+            }
+        };
         options.push((Key::MetadataEndpoint, env.endpoint(&["AWS_EC2_METADATA_SERVICE_ENDPOINT"])?));
         let backoff = BackoffConfig { max_backoff: Duration::from_millis(300), ..BackoffConfig::default() };
         // The builder is the only public way to the library's credential providers.

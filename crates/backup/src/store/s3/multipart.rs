@@ -36,7 +36,7 @@ struct Started {
 
 impl Multipart {
     pub(super) fn start(bucket: Arc<Bucket>, key: String) -> Result<Self, Failure> {
-        let request = Request::new(Method::POST, &key).query("uploads", "").body(Bytes::new());
+        let request = bucket.new_object(Method::POST, &key).query("uploads", "").body(Bytes::new());
         let Started { upload_id: id } =
             quick_xml::de::from_str(&bucket.text(request, bucket.timeout)?).map_err(|_| unexpected())?;
         Ok(Self { bucket, key, id, e_tags: Vec::new(), in_flight: None })

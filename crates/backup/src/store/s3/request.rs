@@ -15,7 +15,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::credentials::Credentials;
 use super::settings::{Environment, Settings, Variables};
-use super::transport::{RETRIES, Transport};
+use super::transport::{RETRIES, Route, Transport};
 use crate::location::{Addressing, Bucket};
 use crate::store::failure::{Failure, Refusal, describe_response, unexpected};
 
@@ -86,7 +86,7 @@ impl Connection {
     pub(super) fn new(bucket: &Bucket, variables: Variables, probe: Request) -> Result<Self, String> {
         let env = Environment(variables);
         let (settings, transport) =
-            (Settings::new(bucket, &env)?, Transport::new(env.get("AWS_CA_BUNDLE").as_deref())?);
+            (Settings::new(bucket, &env)?, Transport::new(env.get("AWS_CA_BUNDLE").as_deref(), Route::Environment)?);
         let credentials = Credentials::new(bucket, &settings, &env, transport.clone())?;
         let addressing = bucket.addressing.map(OnceLock::from).unwrap_or_default();
         Ok(Self { credentials, settings, transport, addressing, probe })

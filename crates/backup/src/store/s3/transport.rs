@@ -30,12 +30,19 @@ pub(super) struct Transport {
     resolver: Arc<Resolver>,
 }
 
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(super) enum Route {
+    Direct,
+    /// Through the proxy in `HTTP_PROXY`, `HTTPS_PROXY` or `ALL_PROXY`, except for the hosts in `NO_PROXY`.
+    Environment,
+}
+
 impl Transport {
-    pub(super) fn new(ca_bundle: Option<&str>) -> Result<Self, String> {
-        Self::with(ca_bundle, look_up, CONNECT_TIMEOUT)
+    pub(super) fn new(ca_bundle: Option<&str>, route: Route) -> Result<Self, String> {
+        Self::with(ca_bundle, route, look_up, CONNECT_TIMEOUT)
     }
 
-    fn with(ca_bundle: Option<&str>, look_up: LookUp, connect_timeout: Duration) -> Result<Self, String> {
+    fn with(ca_bundle: Option<&str>, route: Route, look_up: LookUp, connect_timeout: Duration) -> Result<Self, String> {
         let resolver = Arc::new(Resolver { look_up, lookups: Mutex::default() });
         // The caller limits the time of each request.
         let builder = reqwest::Client::builder()
@@ -47,6 +54,7 @@ impl Transport {
             .http1_only()
             // A redirect would carry a token to another host, and invalidates the signature anyway.
             .redirect(reqwest::redirect::Policy::none());
+        let builder = if route == Route::Direct { builder.no_proxy() } else { builder };
         Ok(Self { client: builder.build().map_err(|error| format!("cannot set up the S3 client: {error}"))?, resolver })
     }
 }
@@ -138,7 +146,7 @@ mod tests {
         let (mock, runtime) = (Mock::start(|_| response(204, "")), Runtime::start().unwrap());
         let [found, missing] = ["store.localhost", "missing.localhost"].map(|host| {
             let request = http::Request::get(mock.url.replace("127.0.0.1", host)).body(HttpRequestBody::empty());
-            let transport = Transport::with(None, slow, CONNECT).unwrap();
+            let transport = Transport::with(None, Route::Direct, slow, CONNECT).unwrap();
             runtime.spawn(async move { Ok(transport.call(request.unwrap()).await?.status()) })
         });
         assert_eq!(found.wait(TIMEOUT).unwrap(), 204);

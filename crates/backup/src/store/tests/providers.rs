@@ -123,3 +123,25 @@ fn each_page_of_a_listing_has_its_own_timeout() {
     open(&server.url()).put("a/1", Bytes::new()).unwrap();
     assert_eq!(paths(&store, "a", None), ["a/1"]);
 }
+
+#[test]
+fn encryption_headers_are_signed_and_sent_only_to_start_an_object() {
+    let key = "arn:aws:kms:eu-west-1:111122223333:key/1234";
+    for (sse, key) in [("AES256", None), ("aws:kms", None), ("aws:kms", Some(key))] {
+        let server = mock::Mock::start(|_| mock::response(200, "<R><UploadId>1</UploadId><ETag>1</ETag></R>"));
+        let key_id = key.map(|key| format!("&sse-kms-key-id={key}")).unwrap_or_default();
+        let store = open(&format!("s3://bucket?endpoint={}&sse={sse}{key_id}", server.url));
+        store.put("a", "data".into()).unwrap();
+        store.create("b", "data".into()).unwrap();
+        upload_part(&store, "c").unwrap();
+        read(&store, "a").unwrap();
+        store.delete("a").unwrap();
+        assert_eq!(server.requests().len(), 7);
+        for (number, head) in server.requests().iter().enumerate() {
+            let (header, starts_object) = (|name| mock::header(head, name), number < 3);
+            assert_eq!(header("x-amz-server-side-encryption"), starts_object.then_some(sse), "{head}");
+            assert_eq!(header("x-amz-server-side-encryption-aws-kms-key-id"), key.filter(|_| starts_object), "{head}");
+            assert_eq!(header("authorization").unwrap().contains("server-side-encryption"), starts_object, "{head}");
+        }
+    }
+}
