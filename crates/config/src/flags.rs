@@ -8,6 +8,8 @@ mod command_line;
 mod environment;
 mod file;
 pub mod gates;
+#[cfg(test)]
+mod reference;
 mod removed;
 mod syntax;
 pub mod table;

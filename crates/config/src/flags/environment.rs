@@ -66,7 +66,7 @@ fn unrecognized(variable: &str, text: &str) -> Note {
     Note::Unrecognized(format!("{variable}={}", if text.is_empty() { "" } else { REDACTED }))
 }
 
-fn variable_of(name: &str) -> String {
+pub(super) fn variable_of(name: &str) -> String {
     format!("ETCD_{}", name.to_ascii_uppercase().replace('-', "_"))
 }
 

@@ -18,10 +18,10 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 const MAY_BE_EMPTY: [&str; 2] = ["auth-token", "initial-cluster-token"];
 
 /// Flags that etcd does not read from the file, and that have no meaning there.
-const COMMAND_LINE_ONLY: [&str; 3] = ["config-file", "discovery-fallback", "version"];
+pub(super) const COMMAND_LINE_ONLY: [&str; 3] = ["config-file", "discovery-fallback", "version"];
 
 /// Maps the keys of each nested section to flag names.
-const GROUPS: &[(&str, &[(&str, &str)])] = &[
+pub(super) const GROUPS: &[(&str, &[(&str, &str)])] = &[
     (
         "client-transport-security",
         &[

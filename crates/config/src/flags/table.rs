@@ -1,4 +1,4 @@
-//! Defines every flag of etcd 3.7 and of Cetera. Parsing, environment variables and `--help-all` use this table.
+//! Defines every flag of etcd 3.7 and of Cetera. Parsing, `--help-all` and the flag reference use this table.
 
 use super::{Effect, Flag, Kind};
 use Kind::{Bool, Choice, Duration, Int, Level, List, Period, Size, Text, Uint, Urls};
