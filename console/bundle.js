@@ -1,4 +1,4 @@
-// Compares the build output with the bundle embedded in crates/server. With --write, updates the bundle.
+// Compares the build output with the bundle embedded in crates/server, and with licenses.json. --write updates both.
 import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { gunzipSync, gzipSync } from "node:zlib";
 
@@ -11,6 +11,12 @@ let bytes = 0;
 const behind = [];
 for (const name of readdirSync(built)) {
   const content = readFileSync(new URL(name, built));
+  if (name === "licenses.json") {
+    const place = new URL(name, import.meta.url);
+    if (write) writeFileSync(place, content);
+    if (!readFileSync(place).equals(content)) behind.push(name);
+    continue;
+  }
   const compressed = gzipSync(content, { level: 9 });
   bytes += compressed.length;
   const place = new URL(`${name}.gz`, kept);

@@ -12,6 +12,8 @@ export default defineConfig({
     target: "es2022",
     modulePreload: { polyfill: false },
     assetsInlineLimit: 0,
+    // The release's SBOM and license texts cover the packages in this file.
+    license: { fileName: "licenses.json" },
     // File names are fixed, because the server uses ETags for cache validation.
     rolldownOptions: {
       output: { entryFileNames: "console.js", chunkFileNames: "[name].js", assetFileNames: "console[extname]" },

@@ -3,10 +3,11 @@ import { defineConfig } from "vitest/config";
 export default defineConfig({
   test: {
     include: ["browser/*.test.ts"],
-    // The screenshot generator and the benchmark run only on request.
+    // The screenshot generator, the benchmark and the manual's test run only on request.
     exclude: [
       ...(process.env["SCREENSHOTS"] ? [] : ["browser/screenshots.test.ts"]),
       ...(process.env["KEYS"] ? [] : ["browser/millions.test.ts"]),
+      ...(process.env["SITE"] ? [] : ["browser/site.test.ts"]),
     ],
     reporters: ["verbose"],
     // Only a hang reaches these timeouts, even on an overloaded machine.

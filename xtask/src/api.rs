@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::shell::{self, Result};
+use crate::shell::{self, Result, at, recreate};
 
 /// The commit of the last release.
 const RELEASE: &str = "c906508c3154558f6641c8aa1d02cdd794fb9d7b";
@@ -186,18 +186,6 @@ fn is_allowed(name: &str, lint: &str, item: &str) -> bool {
 
 fn script(name: &str) -> PathBuf {
     shell::root().join("scripts").join(name)
-}
-
-/// Creates an empty directory.
-fn recreate(directory: &Path) -> Result {
-    if directory.exists() {
-        fs::remove_dir_all(directory).map_err(at(directory))?;
-    }
-    fs::create_dir_all(directory).map_err(at(directory))
-}
-
-fn at(path: &Path) -> impl Fn(std::io::Error) -> String {
-    move |error| format!("{}: {error}", path.display())
 }
 
 #[cfg(test)]

@@ -44,6 +44,13 @@ pub(crate) fn browser(server: &str, only: Option<[&str; 3]>) -> Result {
     shell::run(&mut tests)
 }
 
+/// Builds the manual's site, and checks it in the browser.
+pub(crate) fn site() -> Result {
+    install()?;
+    let site = std::path::absolute(crate::site::build()?).map_err(|error| error.to_string())?;
+    shell::run(npm().args(["run", "--silent", "browser", "--", "site.test"]).env("SITE", site))
+}
+
 fn build(write: bool) -> Result {
     shell::run(npm().args(["run", "--silent", "build", "--", "--logLevel=warn"]))?;
     shell::run(Command::new("node").current_dir(dir()).arg("bundle.js").args(write.then_some("--write")))

@@ -39,10 +39,11 @@ pub(crate) fn run(args: &[String]) -> Result {
 pub(crate) fn server() -> Result<String> {
     let dir = target_dir().join("dist");
     let server = dir.join("cetera");
+    let merge = profdata()?;
     let instrumented = build(&dir.join("counting"), &INSTRUMENT.map(str::to_owned))?;
     if modified(&server) < modified(&instrumented) {
         let profile = dir.join("profile");
-        train(&instrumented, &profile)?;
+        train(&instrumented, &merge, &profile)?;
         let build_dir = dir.join("build");
         // Cargo does not track the profile's contents, and would reuse artifacts built with the previous one.
         remove(&build_dir)?;
@@ -68,8 +69,7 @@ fn build(target_dir: &Path, flags: &[String]) -> Result<PathBuf> {
 }
 
 /// Runs the training workloads and merges their counters into `profile/merged`.
-fn train(server: &Path, profile: &Path) -> Result {
-    let merge = profdata()?;
+fn train(server: &Path, merge: &Path, profile: &Path) -> Result {
     remove(profile)?;
     let counts = profile.join("counts");
     for (benchmark, parts) in LOADS {
@@ -84,26 +84,30 @@ fn train(server: &Path, profile: &Path) -> Result {
     remove(&counts)
 }
 
-/// Returns the path of the `llvm-profdata` that matches this rustc, installing it if necessary.
+/// Returns the path of the `llvm-profdata` that matches this rustc, installing it with rustup or from conda-forge.
 fn profdata() -> Result<PathBuf> {
     let path = libraries(&host()?)?.join("bin/llvm-profdata");
-    if !path.is_file() {
-        shell::run(Command::new("rustup").args(["component", "add", "llvm-tools"]))?;
+    if path.is_file() || shell::run(Command::new("rustup").args(["component", "add", "llvm-tools"])).is_ok() {
+        return Ok(path);
     }
-    Ok(path)
+    let package = format!("llvm-tools={}", rustc_property("LLVM version")?);
+    Ok(Path::new(&shell::locate("conda", &[&package])?).join("llvm-profdata"))
 }
 
 /// Returns the sysroot directory for a target.
 pub(crate) fn libraries(target: &str) -> Result<PathBuf> {
-    let root = output(Command::new("rustc").args(["--print", "sysroot"]))?;
-    Ok(Path::new(root.trim()).join("lib/rustlib").join(target))
+    Ok(shell::sysroot()?.join("lib/rustlib").join(target))
 }
 
 /// Returns the host's target triple.
 fn host() -> Result<String> {
+    rustc_property("host")
+}
+
+fn rustc_property(name: &str) -> Result<String> {
     let version = output(Command::new("rustc").arg("-vV"))?;
-    let host = version.lines().find_map(|line| line.strip_prefix("host: "));
-    host.map(str::to_owned).ok_or_else(|| format!("`rustc -vV` printed no host triple: {version:?}"))
+    let value = version.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    value.map(str::to_owned).ok_or_else(|| format!("`rustc -vV` printed no {name}: {version:?}"))
 }
 
 /// Returns a file's modification time, or `None` if the file is missing.

@@ -19,11 +19,16 @@ pub(crate) fn check() -> Result {
 
 fn broken_links(page: &Path) -> Result<Vec<String>> {
     let text = fs::read_to_string(page).map_err(|error| format!("{}: {error}", page.display()))?;
-    let links = Parser::new_ext(&text, Options::ENABLE_TABLES).filter_map(|event| match event {
+    Ok(relative(&text).into_iter().filter(|link| !resolves(page, link)).collect())
+}
+
+/// Returns the targets of a page's relative links and images.
+pub(crate) fn relative(text: &str) -> Vec<String> {
+    let links = Parser::new_ext(text, Options::ENABLE_TABLES).filter_map(|event| match event {
         Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => Some(dest_url.to_string()),
         _ => None,
     });
-    Ok(links.filter(|link| !link.contains(':') && !resolves(page, link)).collect())
+    links.filter(|link| !link.contains(':')).collect()
 }
 
 fn resolves(page: &Path, link: &str) -> bool {

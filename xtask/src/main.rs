@@ -11,8 +11,10 @@ mod contract;
 mod dist;
 mod fuzz;
 mod links;
+mod notices;
 mod shell;
 mod simulator;
+mod site;
 mod surface;
 mod targets;
 mod test;
@@ -33,6 +35,8 @@ cargo xtask COMMAND
   targets               Type-check the client crates for macOS and Windows, and the server for macOS
   contract              List each row of docs/contract with its tests
   dist                  Build the server with fat LTO and profile-guided optimization, and print its path
+  notices DIR VERSION   Write the server's SBOM and third-party license texts into DIR
+  site                  Render the manual with mdBook, and print the site's directory
   parity [ARGS]         Replay the recorded scripts; ARGS go to cetera-parity (default: check the release build)
   crash --rounds N      Kill a server under load N times, and verify the recovered data
   chaos [--minutes N] [--members N] [--binary PATH]
@@ -86,6 +90,8 @@ fn main() -> ExitCode {
         "compat" => compat::run(rest),
         "console" => console::command(rest),
         "dist" => dist::run(rest),
+        "notices" => notices::command(rest),
+        "site" => site::command(rest),
         "parity" => parity(rest),
         "crash" => crash(rest),
         "chaos" => chaos(rest),

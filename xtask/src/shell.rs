@@ -1,5 +1,6 @@
 //! Runs other programs and locates the workspace's directories.
 
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -144,6 +145,24 @@ pub(crate) fn cache_dir() -> Result<PathBuf> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let base = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
     Ok(base.ok_or("cannot find a cache directory; set HOME or XDG_CACHE_HOME")?.join("cetera"))
+}
+
+/// Returns the Rust toolchain's directory.
+pub(crate) fn sysroot() -> Result<PathBuf> {
+    Ok(output(Command::new("rustc").args(["--print", "sysroot"]))?.trim().into())
+}
+
+/// Creates an empty directory.
+pub(crate) fn recreate(directory: &Path) -> Result {
+    if directory.exists() {
+        fs::remove_dir_all(directory).map_err(at(directory))?;
+    }
+    fs::create_dir_all(directory).map_err(at(directory))
+}
+
+/// Returns a function that adds the path to an error.
+pub(crate) fn at(path: &Path) -> impl Fn(std::io::Error) -> String {
+    move |error| format!("{}: {error}", path.display())
 }
 
 /// Builds the server in the release profile and returns its path.

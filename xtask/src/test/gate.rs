@@ -6,7 +6,7 @@ use super::plan::Load::{Alone, Builds, Checks, Computes, Waits};
 use super::plan::{Step, Tier};
 use super::rust::{self, Part};
 use crate::shell::{self, Result, WORKSPACE, binary, script, tool};
-use crate::{api, check, console, simulator, surface, tutorial, upstream};
+use crate::{api, check, console, simulator, site, surface, tutorial, upstream};
 
 pub(super) const DEFAULT: Tier = Tier {
     name: "default",
@@ -31,6 +31,7 @@ pub(super) const ALL: Tier = Tier {
         Step::new("etcd", Waits, || etcd().map(drop)),
         Step::new("npm", Waits, console::install),
         Step::new("console", Waits, || console::page(false)).group("static").needs(&["npm"]),
+        Step::new("site", Waits, || site::build().map(drop)).group("static"),
         Step::new("surface", Waits, || surface::command(&[])).group("static"),
         // These start servers.
         Step::new("doc-tests", Builds, || doc_tests(&WORKSPACE)).group("rust").needs(BUILD),

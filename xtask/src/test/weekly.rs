@@ -4,8 +4,8 @@ use std::process::Command;
 
 use super::plan::Load::Alone;
 use super::plan::{Step, Tier};
-use crate::compat;
 use crate::shell::{self, Result, WORKSPACE, binary, conformance, say, script};
+use crate::{compat, console};
 
 /// The oldest etcd that can share a cluster with Cetera.
 const OLD_ETCD: &str = "3.6.14";
@@ -36,8 +36,9 @@ pub(super) const TIER: Tier = Tier {
         Step::new("kubernetes", Alone, || with_packages(&["curl", "openssl"], kubernetes)),
         Step::new("apiserver", Alone, || shell::run(conformance("apiserver/run").arg(shell::server()?))),
         Step::new("console-schema", Alone, || with_packages(&["curl"], console_schema)),
+        Step::new("site", Alone, || with_packages(&["chromium", "node:nodejs", "npm"], console::site)),
         Step::new("package", Alone, || with_packages(&["debootstrap"], || as_root("tests/bare-root"))),
-        Step::new("image", Alone, || with_packages(&IMAGE_PACKAGES, || as_root("tests/local-image"))),
+        Step::new("release", Alone, || with_packages(&IMAGE_PACKAGES, || as_root("tests/release"))),
         Step::new("dashboard", Alone, || with_packages(&["curl", "jq"], dashboard)),
         Step::new("kubelet", Alone, || shell::run(conformance("kubelet/chart").arg(shell::server()?))),
     ],
