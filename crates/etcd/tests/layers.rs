@@ -25,11 +25,9 @@ async fn ordered_reads_skip_a_lagging_member() {
         client(&ahead).put("a", i.to_string()).await.expect("written");
     }
     let both = Client::new([ahead.endpoint(), behind.endpoint()]).expect("addresses");
-    let mut revisions = Vec::new();
-    for _ in 0..10 {
-        revisions.push(both.get("a").serializable().await.expect("read").revision());
-    }
-    assert!(!revisions.is_sorted(), "without the layer both answer: {revisions:?}");
+    let revision = || async { both.get("a").serializable().await.expect("read").revision() };
+    let goes_back = || async { ![revision().await, revision().await, revision().await].is_sorted() };
+    until("a read without the layer goes back", goes_back).await;
 
     let ordered = both.ordered();
     until("the one ahead answers", || async { ordered.get("a").serializable().await.expect("read").count == 1 }).await;
