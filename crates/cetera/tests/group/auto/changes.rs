@@ -152,5 +152,5 @@ fn one_weak_member_neither_starts_a_cluster_nor_admits_another() {
     site.ctl(0, &["move-leader", &site.id(0, 1), &endpoints]);
     site.size = 3;
     site.start(2, &[&third]);
-    site.await_status(2, "It also listens for peers without TLS");
+    site.await_status(2, "m2 is empty. It does not require peer certificates");
 }
