@@ -9,7 +9,9 @@ use cetera_archive::store::StoreErrorKind::{self, Denied, Exists, NotFound, Unav
 use object_store::client::{HttpError, HttpErrorKind};
 
 const WRONG_REGION: &str = "the bucket is in another region; set region= in the URL or AWS_REGION";
-const OPEN_DIRECTORY: &str = "give the directory to this user, or to a common group with mode 2770";
+/// The mount comes first, because opening a bare mount point would send the backup to the local disk.
+const OPEN_DIRECTORY: &str = "check that the file system is mounted; if it is, give the directory to this user, or to \
+                              a common group with mode 2770";
 const NOT_S3: &str = "check that the endpoint is an S3 API";
 
 /// The cause of a failed call.
