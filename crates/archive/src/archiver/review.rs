@@ -73,7 +73,10 @@ impl Archiver {
             if shared.leave(tenure.id()) {
                 shared.lost_ms = Some(shared.clock.now_ms);
                 let path = layout::timeline(tenure.number);
-                shared.warn(format!("{path} was deleted from the backup archive or replaced, so its timeline ends"));
+                shared.warn(format!(
+                    "{path} was deleted from the backup archive or replaced, so its timeline ends unless the file \
+                     returns; check that the archive is mounted"
+                ));
             }
             return Ok(None);
         }
