@@ -70,7 +70,7 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
-    # Where you host the manual's alert runbooks, such as https://docs.example.com/cetera/operations/alerts.html. Each
+    # Where you host the manual's alert runbooks, such as https://example.com/cetera/docs/operations/alerts.html. Each
     # alert's runbook_url adds its section, as in #ceteranoleader. Defaults to the path docs/operations/alerts.md.
     runbookURL: ""
 
