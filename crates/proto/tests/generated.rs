@@ -72,3 +72,17 @@ fn the_generated_code_is_current() -> Result<(), Box<dyn Error>> {
     }
     Ok(())
 }
+
+/// `cetera-compat` has copies, because a crate cannot read outside its package and Windows checkouts lack symbolic links.
+#[test]
+fn the_copies_in_the_compatibility_crate_are_current() -> Result<(), Box<dyn Error>> {
+    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let copies = own.join("../compat/proto");
+    assert!(!copies.is_symlink(), "{} must be a directory", copies.display());
+    for copy in fs::read_dir(copies)? {
+        let copy = copy?;
+        let original = own.join("proto").join(copy.file_name());
+        assert!(fs::read(copy.path())? == fs::read(&original)?, "copy {} to crates/compat/proto", original.display());
+    }
+    Ok(())
+}
