@@ -55,6 +55,8 @@ pub struct Store {
     /// The buffer events are encoded into.
     pub(crate) arena: BytesMut,
     pub(crate) changes: Changes,
+    /// See [`Store::set_steps_block`].
+    steps_block: bool,
 }
 
 impl Store {
@@ -87,7 +89,17 @@ impl Store {
             lineage: Arc::default(),
             arena: BytesMut::with_capacity(ARENA_BYTES),
             changes: Changes::default(),
+            steps_block: false,
         }
+    }
+
+    /// Sets whether compaction and rewrite steps wait for the disk even if the log defers its writes.
+    pub fn set_steps_block(&mut self, steps_block: bool) {
+        self.steps_block = steps_block;
+    }
+
+    fn may_block(&self) -> bool {
+        self.steps_block || !self.log.defers_writes()
     }
 
     /// Sets the number of changes above which a revision is summarized instead of producing events. For tests.

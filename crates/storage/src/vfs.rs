@@ -45,7 +45,8 @@ pub trait Vfs: Send + Sync + 'static {
     fn lock_shared(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         self.open_read_only(path).and_then(|_| self.lock(path))
     }
-    /// Returns the space available in `dir`, or `u64::MAX` if the file system reports no size.
+    /// Returns the space available in `dir`, or `u64::MAX` if the file system does not report it. A write may fail for
+    /// lack of space regardless.
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
     /// Opens an existing file that will only be read, which also works on a read-only mount.
     fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn File>> {
@@ -73,6 +74,13 @@ pub enum Loss {
     Covered,
     /// The directory was moved or unmounted, or it or some of its files were deleted.
     Missing,
+}
+
+/// Returns the size of a memory page. `rustix::param` would panic on an older kernel if it cannot read `/proc`.
+fn page_bytes() -> usize {
+    static BYTES: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
+    // SAFETY: the call takes only an integer, and every system defines this value.
+    *BYTES.get_or_init(|| unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize)
 }
 
 /// Reads a small file whole. Returns `None` if it does not exist.
@@ -161,7 +169,7 @@ pub trait File: Send + Sync {
     /// soon. May do nothing.
     fn read_ahead(&self, _offset: u64, _len: u64) {}
     /// Returns whether the bytes `[offset, offset + len)` can probably be viewed without waiting for the disk. Never
-    /// blocks.
+    /// blocks. The answer may be wrong, even right after [`File::load`], so callers must limit their retries.
     fn is_cached(&self, _offset: u64, _len: u64) -> bool {
         true
     }
@@ -179,7 +187,8 @@ pub trait File: Send + Sync {
     fn sync_data(&self) -> io::Result<()>;
     /// Truncates the file or extends it with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Preallocates the file so that writes below `len` need no new space. The added bytes read as zeros.
+    /// Preallocates the file so that writes below `len` need no new space, except on a copy-on-write file system. The
+    /// added bytes read as zeros.
     fn allocate(&self, len: u64) -> io::Result<()>;
     /// Passes the bytes `[offset, offset + len)` to `f`, without a system call if possible. Fails with `UnexpectedEof`
     /// if the range extends past the end of the file.

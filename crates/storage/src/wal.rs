@@ -220,13 +220,17 @@ impl std::error::Error for WalError {
 impl WalError {
     /// Returns a function for `map_err` that distinguishes a full disk from other I/O errors.
     fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
-        move |error| match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::NoSpace,
+        move |error| match errno(&error) {
+            _ if is_disk_full(&error) => Self::NoSpace,
             // Running out of file descriptors is also transient, because clients eventually disconnect.
-            _ if [Errno::MFILE, Errno::NFILE].contains(&errno(&error)) => Self::NoSpace,
+            Errno::MFILE | Errno::NFILE => Self::NoSpace,
             _ => Self::Io { doing, path: path.to_owned(), error },
         }
     }
+}
+
+fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 fn errno(error: &io::Error) -> Errno {
@@ -281,6 +285,8 @@ pub struct Wal {
     last_state: Option<Bytes>,
     /// Set when a write or sync fails, which makes the log unusable.
     failed: bool,
+    /// Whether the last I/O error of a write or sync was a full disk.
+    failed_when_full: bool,
     reader: WalReader,
 }
 
@@ -344,6 +350,7 @@ impl Wal {
             last_index: 0,
             last_state: None,
             failed: false,
+            failed_when_full: false,
         })
     }
 
@@ -374,6 +381,7 @@ impl Wal {
             last_index,
             last_state: state.clone(),
             failed: false,
+            failed_when_full: false,
             reader: WalReader::new(map),
         };
         wal.clean(strays)?;
@@ -442,6 +450,17 @@ impl Wal {
         Ok(())
     }
 
+    /// Returns whether the log failed only because its disk was full. A copy-on-write or network file system can
+    /// reject a write to preallocated space, or report the shortage in a sync. The log can then be opened again.
+    pub fn has_failed_for_space(&self) -> bool {
+        self.failed && self.failed_when_full
+    }
+
+    /// Returns whether the disk has space for a segment, by writing and syncing a temporary file of that size.
+    pub fn probe_space(&self) -> bool {
+        Spare::probe(&*self.vfs, &self.dir, self.options.segment_bytes).is_ok()
+    }
+
     /// Returns the number of bytes that can be appended to the active segment.
     pub fn remaining_bytes(&self) -> u64 {
         let active = self.active();
@@ -473,7 +492,7 @@ impl Wal {
         if let Err(error) = active.file.sync_data() {
             // Even ENOSPC is fatal here: the write was already accepted, so its outcome is unknown.
             let path = active.path.clone();
-            self.failed = true;
+            (self.failed, self.failed_when_full) = (true, is_disk_full(&error));
             return Err(WalError::Io { doing: "sync", path, error });
         }
         self.synced = end;
@@ -676,15 +695,17 @@ impl Wal {
             Err(error) => {
                 // As with a failed sync, the outcome is unknown.
                 let path = active.path.clone();
-                self.failed = true;
+                (self.failed, self.failed_when_full) = (true, is_disk_full(&error));
                 return Err(WalError::Io { doing: "write", path, error });
             }
         };
         if !synced && let Err(error) = active.file.write_at(&batch.slices(), at) {
+            let is_full = is_disk_full(&error);
             let error = WalError::io("write", &active.path)(error);
             // Erase the header, so that the next open does not find the rejected batch.
             let wiped = active.file.write_at(&[&[0; BATCH_HEADER_BYTES as usize]], at).is_ok();
             self.failed = !(wiped && matches!(error, WalError::NoSpace));
+            self.failed_when_full = is_full;
             return Err(match error {
                 WalError::NoSpace if self.failed => WalError::Failed,
                 error => error,

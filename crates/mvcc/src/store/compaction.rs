@@ -86,7 +86,8 @@ impl Store {
     /// Runs one slice of the pass, dropping and visiting up to `max_records` records each, or fewer if they are large.
     /// Returns whether work remains. The pass can be resumed after an error.
     ///
-    /// If the log defers its writes, this never waits for the disk, and fails with [`LogError::Cold`] instead.
+    /// If the log defers its writes, this fails with [`LogError::Cold`] instead of waiting for the disk, except after
+    /// [`Store::set_steps_block`].
     pub fn compaction_step(&mut self, max_records: usize) -> Result<bool, LogError> {
         self.drop_garbage(max_records)?;
         if !self.garbage.is_empty() {
@@ -116,7 +117,7 @@ impl Store {
         let mut keys = Vec::new();
         let mut ends = Vec::new();
         let (mut next, mut bytes) = (None, 0);
-        let reader = if self.log.defers_writes() { self.log.reader().nonblocking() } else { self.log.reader() };
+        let reader = if self.may_block() { self.log.reader() } else { self.log.reader().nonblocking() };
         reader.scan(from, &mut |location, record| {
             if record.revision.main > target {
                 return ControlFlow::Break(());
@@ -179,7 +180,7 @@ impl Store {
     /// Ensures that a slice's records are in memory, or fails with [`LogError::Cold`] if the writer must not block.
     pub(super) fn load(&self, locations: impl Iterator<Item = Location>) -> Result<(), LogError> {
         match self.log.cold(locations) {
-            Some(cold) if self.log.defers_writes() => return Err(LogError::Cold(cold)),
+            Some(cold) if !self.may_block() => return Err(LogError::Cold(cold)),
             Some(cold) => cold.load(),
             None => {}
         }

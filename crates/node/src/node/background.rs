@@ -11,6 +11,10 @@ use crate::job::{Job, JobDone, Loader, Work};
 use crate::limits;
 use crate::replay::annotate_applied;
 
+/// The number of consecutive misses after which a slice reads its records regardless. This ensures progress if they are
+/// evicted at once, or never reported as cached. It exceeds the number of loads that a seek through a segment needs.
+const SLICE_MISSES_MAX: u8 = 32;
+
 impl Node {
     /// Runs one slice each of compaction and of index relocation after a rewrite.
     ///
@@ -20,7 +24,17 @@ impl Node {
         if !self.has_slices() || self.is_slice_loading {
             return Ok(());
         }
-        match self.slice(effects) {
+        let blocks = self.slice_misses >= SLICE_MISSES_MAX;
+        self.state.store_mut().set_steps_block(blocks);
+        let done = self.slice(effects);
+        self.state.store_mut().set_steps_block(false);
+        self.slice_misses = match done {
+            Err(LogError::Cold(_)) => self.slice_misses + 1,
+            // While loads do not help, each slice gets only one.
+            _ if blocks => SLICE_MISSES_MAX - 1,
+            _ => 0,
+        };
+        match done {
             Err(LogError::Cold(cold)) => {
                 self.is_slice_loading = true;
                 effects.jobs.push(Job::Load(cold, Loader::Slices));

@@ -156,6 +156,16 @@ impl LogWriter {
         self.failed
     }
 
+    /// See [`Wal::has_failed_for_space`].
+    pub fn has_failed_for_space(&self) -> bool {
+        self.wal.has_failed_for_space()
+    }
+
+    /// See [`Wal::probe_space`].
+    pub fn probe_space(&self) -> bool {
+        self.wal.probe_space()
+    }
+
     /// Checks whether a full disk has space for the next segment again, and if so creates it.
     pub fn find_space(&mut self, space: &LogSpace) {
         self.is_disk_full = self.is_disk_full && matches!(self.wal.reserve_next(), Err(WalError::NoSpace));

@@ -390,6 +390,23 @@ fn a_compaction_of_cold_records_waits_for_them_and_finishes() {
 }
 
 #[test]
+fn requests_and_compactions_finish_if_no_record_is_ever_reported_as_cached() {
+    let (mut cluster, only) = started(Cluster::new(1));
+    cluster.hosts[only].vfs.hide_cache();
+    for n in 0..300 {
+        assert_writes(&mut cluster, only, &format!("{n:02000}"));
+    }
+    cluster.tick(1);
+    let revision = cluster.published(only).view.revision();
+    let compaction = Some(Box::new(pb::CompactionRequest { revision, physical: false }));
+    cluster.propose(only, pb::InternalRaftRequest { compaction, ..Default::default() });
+    cluster.tick(seconds(10));
+    let store = cluster.node(only).state().store();
+    assert!(store.compaction_finished() == revision && !store.is_relocating());
+    store.check_invariants();
+}
+
+#[test]
 fn every_member_lists_a_slow_disk_until_it_recovers() {
     let (mut cluster, leader) = started(Cluster::new(3));
     let slow = (leader + 1) % 3;

@@ -172,7 +172,9 @@ impl Segment {
                 Ok(()) => {}
                 // A full disk must not prevent startup. Treat the segment as full; the next record starts a new
                 // segment, and its flush reports the error.
-                Err(error) if error.kind() == ErrorKind::StorageFull => length = info.bytes,
+                Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
+                    length = info.bytes;
+                }
                 Err(error) => return Err(LogError::io(&name, "allocate")(error)),
             }
         }

@@ -48,6 +48,10 @@ struct Disk {
     lying_syncs: bool,
     /// After [`MemoryVfs::evict`], the blocks that have been loaded again, by path.
     loaded: Option<BTreeSet<(PathBuf, u64)>>,
+    /// Whether no block is ever reported as cached.
+    hides_cache: bool,
+    /// Whether the free space is reported as unlimited, whatever the capacity.
+    hides_capacity: bool,
     /// Identifies the physical disk across process restarts.
     disk_id: Arc<()>,
 }
@@ -81,6 +85,8 @@ impl MemoryVfs {
             capacity: disk.capacity,
             lying_syncs: disk.lying_syncs,
             loaded: disk.loaded.take(),
+            hides_cache: disk.hides_cache,
+            hides_capacity: disk.hides_capacity,
             disk_id: disk.disk_id.clone(),
         };
         disk.stopped = true;
@@ -143,6 +149,16 @@ impl MemoryVfs {
     /// [`File::load`] has covered it.
     pub fn evict(&self) {
         lock(&self.disk).loaded = Some(BTreeSet::new());
+    }
+
+    /// Makes [`File::is_cached`] false until the next crash, even for blocks that were just loaded.
+    pub fn hide_cache(&self) {
+        lock(&self.disk).hides_cache = true;
+    }
+
+    /// Makes [`Vfs::free_bytes`] ignore the capacity until the next crash, as on a thinly provisioned volume.
+    pub fn hide_capacity(&self) {
+        lock(&self.disk).hides_capacity = true;
     }
 
     /// Counts the operation and returns its injected fault, if any. The caller applies a failed operation's partial
@@ -370,7 +386,8 @@ impl Vfs for MemoryVfs {
     }
 
     fn free_bytes(&self, _dir: &Path) -> io::Result<u64> {
-        Ok(lock(&self.disk).free_bytes())
+        let disk = lock(&self.disk);
+        Ok(if disk.hides_capacity { UNLIMITED_BYTES } else { disk.free_bytes() })
     }
 }
 
@@ -404,7 +421,8 @@ impl MemoryFile {
 impl File for MemoryFile {
     fn is_cached(&self, offset: u64, len: u64) -> bool {
         let disk = lock(&self.vfs.disk);
-        disk.loaded.as_ref().is_none_or(|loaded| self.blocks(offset, len).all(|block| loaded.contains(&block)))
+        !disk.hides_cache
+            && disk.loaded.as_ref().is_none_or(|loaded| self.blocks(offset, len).all(|block| loaded.contains(&block)))
     }
 
     fn load(&self, offset: u64, len: u64) {

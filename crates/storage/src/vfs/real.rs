@@ -117,10 +117,10 @@ impl Vfs for RealVfs {
 
 pub(super) fn free_bytes_in(stat: rustix::io::Result<rustix::fs::StatVfs>) -> io::Result<u64> {
     match stat {
-        Ok(stat) if stat.f_blocks > 0 => Ok(stat.f_bavail.saturating_mul(stat.f_frsize)),
-        // ramfs, tmpfs with `size=0` and many FUSE file systems have no size.
-        Ok(_) | Err(Errno::NOSYS | Errno::OPNOTSUPP) => Ok(u64::MAX),
-        Err(error) => Err(error.into()),
+        Ok(stat) if stat.f_blocks > 0 && stat.f_frsize > 0 => Ok(stat.f_bavail.saturating_mul(stat.f_frsize)),
+        Err(error @ (Errno::NOENT | Errno::NOTDIR)) => Err(error.into()),
+        // ramfs, tmpfs with `size=0` and many FUSE file systems have no size, and a sandbox may refuse the call.
+        _ => Ok(u64::MAX),
     }
 }
 
@@ -306,11 +306,13 @@ impl File for RealFile {
         #[cfg(target_os = "linux")]
         let reserved = rustix::fs::fallocate(self.file(), rustix::fs::FallocateFlags::empty(), 0, len);
         match reserved {
-            Ok(()) => {
+            Ok(()) if self.len()? >= len => {
                 self.len.fetch_max(len, Ordering::Release);
                 Ok(())
             }
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INTR) => {
+            Err(error @ (Errno::NOSPC | Errno::DQUOT | Errno::FBIG | Errno::IO)) => Err(error.into()),
+            // File systems and sandboxes refuse or ignore the call in many ways.
+            _ => {
                 let zeros = vec![0; ZERO_CHUNK_BYTES];
                 let mut at = self.len()?;
                 while at < len {
@@ -320,7 +322,6 @@ impl File for RealFile {
                 }
                 Ok(())
             }
-            Err(error) => Err(error.into()),
         }
     }
 
@@ -344,7 +345,12 @@ impl File for RealFile {
         for at in range.clone().step_by(LOAD_CHUNK_BYTES) {
             let _ = self.read_at(&mut buffer[..(range.end - at).min(LOAD_CHUNK_BYTES)], at as u64);
         }
-        self.residency.loaded(map, range);
+        // ZFS serves reads from its own cache, and fills the page cache only for a map.
+        if !self.residency.contains(map, range.clone()) {
+            for at in range.clone().step_by(super::page_bytes()).chain(range.last()) {
+                unreadable::view(map, at..at + 1, &mut |_| {});
+            }
+        }
     }
 
     fn release_pages(&self) {
@@ -430,12 +436,8 @@ mod tests {
         file.write_at(&[b"cached"], 0).unwrap();
         assert!(file.is_cached(0, 6));
         assert!(!file.is_cached(HOLE, 1) && !file.is_cached(0, HOLE));
-        // On tmpfs, a loaded hole counts as cached only briefly, and this thread may be descheduled for longer.
-        let is_loaded = |_| {
-            file.load(HOLE - 1, 300 << 10);
-            file.is_cached(HOLE - 1, 300 << 10)
-        };
-        assert!((0..10).any(is_loaded));
+        file.load(HOLE - 1, 300 << 10);
+        assert!(file.is_cached(HOLE - 1, 300 << 10));
         // A view beyond the end fails without waiting.
         file.load(2 * HOLE, 1);
         assert!(file.is_cached(2 * HOLE, 1));
@@ -551,5 +553,12 @@ mod tests {
     #[test]
     fn a_file_system_without_a_size_is_not_full() {
         assert_eq!(RealVfs.free_bytes(Path::new("/proc")).unwrap(), u64::MAX);
+    }
+
+    #[test]
+    fn a_file_system_that_refuses_to_report_its_size_is_not_full() {
+        for error in [Errno::NOSYS, Errno::PERM, Errno::OVERFLOW] {
+            assert_eq!(free_bytes_in(Err(error)).unwrap(), u64::MAX);
+        }
     }
 }

@@ -86,7 +86,7 @@ pub(super) fn view(map: &MmapRaw, range: Range<usize>, f: &mut dyn FnMut(&[u8]))
 
 fn install() {
     let Some(previous) = current_action() else { return };
-    INSTALLED.get_or_init(|| Installed { page_bytes: rustix::param::page_size(), previous });
+    INSTALLED.get_or_init(|| Installed { page_bytes: super::page_bytes(), previous });
     // SAFETY: zeros are a valid `sigaction`. The handler has the signature that `SA_SIGINFO` requires.
     unsafe {
         let mut action: libc::sigaction = mem::zeroed();

@@ -137,6 +137,16 @@ impl Spare {
         Ok(Self { path, file, len, name_synced: true })
     }
 
+    /// Writes, syncs and removes a file of `len` bytes.
+    pub(super) fn probe(vfs: &dyn Vfs, dir: &Path, len: u64) -> io::Result<()> {
+        let path = dir.join(format!("{:016x}.tmp", u64::MAX));
+        // A full disk may have prevented the last removal.
+        let _ = vfs.remove(&path);
+        let written =
+            vfs.create(&path).and_then(|file| write_zeros(&*file, len, &mut || {}).and_then(|()| file.sync_data()));
+        vfs.remove(&path).and(written)
+    }
+
     /// Writes and syncs the header and the first batch, if any. Then renames the file and syncs the directory.
     pub(super) fn into_segment(
         self,

@@ -367,6 +367,26 @@ fn a_rejected_batch_is_not_recovered() {
 }
 
 #[test]
+fn a_log_that_failed_on_a_full_disk_notices_free_space_and_reopens() {
+    for op in [Op::Write, Op::Sync] {
+        let (vfs, mut wal) = new_log();
+        fill(&mut wal, 1..=2);
+        vfs.hide_capacity();
+        vfs.fail(Fault::always(op, FaultError::Enospc));
+        wal.append_synced(&batch([entry(3, 1, 700)])).unwrap_err();
+        assert!(wal.has_failed_for_space() && !wal.probe_space(), "{op:?}");
+        vfs.clear_faults();
+        assert!(wal.probe_space(), "{op:?}");
+        drop(wal);
+        let (mut wal, recovered) = open(&vfs, 0).unwrap();
+        assert_eq!(indexes(&recovered)[..2], [(1, 1), (2, 1)]);
+        vfs.fail(Fault::always(op, FaultError::Eio));
+        wal.append_synced(&batch([entry(3, 2, 700)])).unwrap_err();
+        assert!(!wal.has_failed_for_space(), "{op:?}");
+    }
+}
+
+#[test]
 fn the_log_reports_its_size_limit_but_still_appends() {
     let (_, mut wal) = new_log();
     wal.options.max_bytes = 8192 * 4;

@@ -347,7 +347,9 @@ impl World {
             }
             ColdCache => {
                 let members = subset(hosts, rng)?;
-                members.iter().for_each(|member| hosts[*member].disk.evict());
+                // A file system may never report a page as cached.
+                let forget = if lasts_us.is_multiple_of(3) { MemoryVfs::hide_cache } else { MemoryVfs::evict };
+                members.iter().for_each(|member| forget(&hosts[*member].disk));
                 Some((Undo::Nothing, names(&members)))
             }
             DiskError => {
