@@ -5,6 +5,8 @@
 #![deny(unsafe_code)]
 
 mod dev;
+#[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+mod name_service;
 mod usage;
 
 use std::ffi::OsString;
@@ -30,6 +32,8 @@ unsafe extern "C" {
 static DISABLE_HUGE_PAGES: extern "C" fn() = cetera_server::memory::pages::disable_huge_pages;
 
 fn main() {
+    #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+    name_service::use_built_in_sources();
     cetera_server::memory::set_purge(|force| mi_collect(force));
     cetera_config::set_commit(env!("CETERA_COMMIT"));
     let mut args: Vec<OsString> = std::env::args_os().collect();

@@ -77,6 +77,8 @@ const BCRYPT_COSTS: RangeInclusive<u32> = 4..=31;
 const BCRYPT_COST_DEFAULT: u32 = 10;
 /// Caps `--max-request-bytes`, so that a key and its value fit the 1 GiB of a snapshot entry (D-13).
 const REQUEST_BYTES_MAX: usize = (1 << 30) - 1_024;
+/// The most CPUs that a member uses.
+pub const THREADS_MAX: usize = 256;
 /// A larger `--max-request-bytes` logs a warning (`recommendedMaxRequestBytes`).
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 << 20;
 
@@ -107,6 +109,8 @@ pub struct Config {
     pub quota_bytes: Option<u64>,
     pub nospace_alarm_clears: bool,
     pub memory_limit: MemoryLimit,
+    /// `--threads`. `None` means automatic.
+    pub threads: Option<usize>,
     /// `--metrics` and `--feature-gates`.
     pub metrics_options: MetricsConfig,
     /// `--audit-log` and `--audit-log-reads`.
@@ -250,6 +254,11 @@ impl Config {
             },
             nospace_alarm_clears: values.bool("nospace-alarm-clears"),
             memory_limit: MemoryLimit::parse(values.text("memory-limit"))?,
+            threads: match number(&values, "threads")? {
+                0 => None,
+                threads @ 1..=THREADS_MAX => Some(threads),
+                _ => Err(format!("--threads is too large; set at most {THREADS_MAX}, or 0 to choose automatically"))?,
+            },
             max_txn_ops: number(&values, "max-txn-ops")?,
             max_request_bytes: number::<usize>(&values, "max-request-bytes")?.min(REQUEST_BYTES_MAX),
             max_concurrent_streams: number(&values, "max-concurrent-streams")?,

@@ -37,6 +37,9 @@ pub fn knows(word: &str) -> bool {
     ROOT.children.iter().any(|command| command.name() == word)
 }
 
+/// Tokio starts all of its workers at once, and each has its own heap.
+const WORKERS_MAX: usize = 16;
+
 /// Runs the command that `args` (without the program name) select, and returns the exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
     cetera_args::main(&ROOT, args)
@@ -47,7 +50,11 @@ fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
     let args: Vec<String> = std::env::args_os().map(|arg| redact_value(&arg.to_string_lossy())).collect();
     say!(Info, "Running: ", "args" = args);
     cetera_net::open_files::raise().map_err(Exit::error)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        builder.worker_threads(std::thread::available_parallelism().map_or(1, usize::from).min(WORKERS_MAX));
+    }
+    let runtime = builder.enable_all().build()?;
     supervision::start(&runtime)?;
     runtime.block_on(serving).map_err(Exit::error)
 }

@@ -31,6 +31,7 @@ pub mod proposer;
 pub(crate) mod requests;
 pub mod rpc;
 mod shutdown;
+mod system;
 mod token_keys;
 pub mod versions;
 

@@ -307,6 +307,10 @@ impl Member {
             );
             return Ok(Some(Restart::Reopen));
         }
+        if self.running.threads.can_reopen_log() && self.running.handle.published().needs_restart() {
+            log::info!("disk space is available; restarting this member");
+            return Ok(Some(Restart::Reopen));
+        }
         match (self.peers_handle.refused(), &mut self.place) {
             // The bootstrap check rejected a directory that has never been used.
             (Some(_), Some(_)) if self.overview.report().is_some_and(|own| own.phase() == Phase::Unstarted) => {

@@ -1,7 +1,6 @@
 //! Applies `--memory-limit`: measures the process's anonymous memory for the [`Budget`], and returns freed memory to
 //! the operating system so that the measurement falls again after a burst.
 
-mod cgroup;
 pub mod pages;
 
 use std::path::Path;
@@ -17,8 +16,9 @@ use cetera_services::budget::Budget;
 
 pub use crate::heap::set_purge;
 use crate::heap::{self, PURGE};
-use crate::metrics::process::{MEMORY, anonymous_bytes};
+use crate::metrics::process::MEMORY;
 use crate::node_thread::NodeHandle;
+use crate::system::{anonymous_bytes, cgroup, installed_bytes};
 
 /// Interval between measurements. The budget's headroom covers the growth within one interval.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -46,14 +46,14 @@ fn resolve(limit: MemoryLimit) -> (Option<usize>, String) {
     }
 }
 
-/// Returns the most data that may wait for the disk, given the limit or else the machine's memory.
+/// Returns the limit, or else the size of the machine's memory.
+pub(crate) fn available_bytes(limit: MemoryLimit) -> usize {
+    resolve(limit).0.or_else(installed_bytes).unwrap_or(usize::MAX)
+}
+
+/// Returns the most data that may wait for the disk.
 pub(crate) fn backlog_bytes(limit: MemoryLimit) -> usize {
-    let installed = || {
-        let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-        let kib: usize = text.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok()?;
-        kib.checked_mul(1 << 10)
-    };
-    cetera_node::limits::backlog_bytes(resolve(limit).0.or_else(installed).unwrap_or(usize::MAX))
+    cetera_node::limits::backlog_bytes(available_bytes(limit))
 }
 
 /// Sets the limit of the node's budget, and starts the thread that measures memory until the node stops.

@@ -86,6 +86,11 @@ impl NodeThreads {
         }
     }
 
+    /// Returns whether the write-ahead log failed on a full disk, which now has space.
+    pub(crate) fn can_reopen_log(&self) -> bool {
+        self.log.can_reopen.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Stops and joins the helper threads. The node thread must have exited.
     pub fn join_helpers(&mut self) {
         self.handle.release_node();

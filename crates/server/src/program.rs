@@ -3,6 +3,7 @@
 pub mod show;
 mod start_line;
 mod terminal;
+mod threads;
 
 use std::ffi::OsString;
 use std::mem::ManuallyDrop;
@@ -171,7 +172,9 @@ fn serve(config: Config) -> Result<(), String> {
     };
     let mut restart = None;
     let (mut member, signal) = loop {
-        let machine = Machine::pinning(&config.data_dir)?;
+        let mut machine = Machine::pinning(&config.data_dir)?;
+        machine.cores = threads::choose(&config, machine.cores);
+        log::info!("sized the thread pools", "threads" = machine.cores);
         let member = Member::start_supervised(config.clone(), &machine, sender.clone(), Some(&supervisor), restart);
         if member.is_err() && config.is_auto() && machine.vfs.loss().is_some() {
             log::warning!("the data directory was replaced during startup; starting again");

@@ -459,6 +459,10 @@ impl<N: NodeAccess> Services for RpcServices<N> {
         Some(std::time::Duration::from_millis(at_ms.saturating_sub(self.cx.node.now_ms())))
     }
 
+    fn interest(&self) -> crate::hub::Interest {
+        self.watch.interest()
+    }
+
     fn is_quiet(&self) -> bool {
         let published = &self.cx.published;
         let is_healthy = published.leader != 0 && published.staleness(self.cx.node.now_ms()).is_none();

@@ -20,6 +20,7 @@ pub use cetera_proto::grpc::{PREFIX_BYTES, prefix};
 use cetera_proto::services::Method;
 
 pub use self::framed::Framed;
+pub use crate::hub::Interest;
 
 /// Identifies an RPC. It is unique within one frontend thread for the lifetime of the process.
 #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -208,6 +209,10 @@ pub trait Services {
     /// Returns whether a tick per second is enough until the next input.
     fn is_quiet(&self) -> bool {
         false
+    }
+    /// Returns the changes that the frontend must deliver at once. It may hold the others until its next call.
+    fn interest(&self) -> Interest {
+        Interest::default()
     }
     /// Performs a bounded amount of pending work.
     fn turn(&mut self, _out: &mut Vec<Outbound>) {}

@@ -36,7 +36,7 @@ use crate::budget::WatcherState;
 use crate::calls::{Call, IdMap};
 use crate::context::internal::FIRST_INTERNAL_CALL;
 use crate::context::{Context, decode_of_stream};
-use crate::hub::{Create, Hub, HubOptions, HubStats, Origin, StreamKey};
+use crate::hub::{Create, Hub, HubOptions, HubStats, Interest, Origin, StreamKey};
 use crate::log::{Level, LogLine};
 use crate::service::Service;
 use crate::status::{Code, Error, other, too_long};
@@ -240,6 +240,10 @@ impl WatchService {
     /// Returns whether a tick has nothing urgent to do.
     pub(crate) fn is_quiet(&self) -> bool {
         !self.is_load_rejected
+    }
+
+    pub(crate) fn interest(&self) -> Interest {
+        self.hub.interest()
     }
 
     /// Returns whether any watcher that is catching up can make progress.

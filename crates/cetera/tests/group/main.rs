@@ -10,6 +10,8 @@ mod discovery;
 #[cfg(target_os = "linux")]
 mod footprint;
 mod history;
+#[cfg(all(target_os = "linux", feature = "fault-hooks"))]
+mod hosts;
 #[cfg(feature = "fault-hooks")]
 mod hung_disks;
 mod ids;

@@ -28,7 +28,7 @@ The flags of the [command-line tools](command-line.md) and [proxies](../operatio
 ";
 
 /// The guide that explains a flag, by the start of its name. The first match applies.
-const GUIDES: [(&str, &str); 24] = [
+const GUIDES: [(&str, &str); 25] = [
     (
         "allow-managed-data-dir",
         "[Migrating from etcd](../operations/from-etcd.md#tools-that-delete-the-data-directory)",
@@ -54,6 +54,7 @@ const GUIDES: [(&str, &str); 24] = [
     ("quota-", "[Compaction](../operations/compaction.md#when-the-quota-is-used-up)"),
     ("root-password-file", "[Authentication](../operations/auth.md)"),
     ("stalled-leader-", "[Slow disks](../operations/cluster.md#slow-disks)"),
+    ("threads", "[Sizing](../operations/sizing.md#cpu)"),
     ("trusted-ca-file", "[TLS](../operations/tls.md)"),
     ("warning-", "[Slow requests](../operations/monitoring.md#slow-requests)"),
 ];

@@ -356,6 +356,13 @@ pub const SECTIONS: &[Section] = &[
                  the cgroup's limit; 0 means no limit.",
             ),
             flag(
+                "threads",
+                Uint,
+                "0",
+                "Number of CPUs to size the thread pools for, up to 256. Threads start only when the load needs them. \
+                 0 uses the available CPUs, within the limits on memory and threads.",
+            ),
+            flag(
                 "nospace-alarm-clears",
                 Bool,
                 "true",

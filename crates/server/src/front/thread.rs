@@ -12,7 +12,7 @@ use std::io;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ use cetera_net::clock;
 use cetera_net::socket::Either;
 use cetera_net::timeout::within;
 use cetera_services::budget::Budget;
-use cetera_services::transport::{Inbound, Mail, Outbound, Services};
+use cetera_services::transport::{Inbound, Interest, Mail, Outbound, Services};
 use tokio::runtime::Runtime;
 use tokio::task::{LocalSet, spawn_local};
 
@@ -48,13 +48,17 @@ pub struct Inbox {
     filled: AtomicBool,
     /// Whether the thread has watch streams.
     wants_changes: AtomicBool,
+    /// Whether the thread has recently used most of a CPU.
+    is_busy: AtomicBool,
 }
 
 #[derive(Default)]
 struct Waiting {
     mail: MailQueue,
-    /// When the first of the mail arrived.
+    /// When the first mail arrived that could not wait.
     posted_at: Option<Instant>,
+    /// While the thread sleeps, the changes that wake it.
+    interest: Interest,
     connections: Vec<(NewConnection, Share)>,
     listeners: Vec<Bound>,
     stop: Option<Stop>,
@@ -71,10 +75,14 @@ enum Stop {
 impl MailBox for Inbox {
     fn post(&self, mail: &mut Vec<Mail>) {
         let event_bytes = MailQueue::event_bytes(mail);
-        self.put(|waiting| {
+        let mut waiting = self.lock();
+        let is_urgent = |mail: &Mail| !matches!(mail, Mail::Events(batch) if !waiting.interest.includes(batch));
+        let is_urgent = mail.iter().any(is_urgent);
+        waiting.mail.append(mail, event_bytes);
+        if is_urgent || waiting.mail.is_long() {
             waiting.posted_at.get_or_insert_with(Instant::now);
-            waiting.mail.append(mail, event_bytes);
-        });
+            self.wake(waiting);
+        }
     }
 
     fn subscribe_changes(&self, wanted: bool) {
@@ -87,9 +95,17 @@ impl MailBox for Inbox {
 }
 
 impl Inbox {
+    fn lock(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn put(&self, f: impl FnOnce(&mut Waiting)) {
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.lock();
         f(&mut waiting);
+        self.wake(waiting);
+    }
+
+    fn wake(&self, waiting: MutexGuard<'_, Waiting>) {
         let pump = if self.filled.swap(true, Ordering::AcqRel) { None } else { waiting.pump.clone() };
         // Unlock first, because the pump takes the lock as soon as it wakes.
         drop(waiting);
@@ -207,7 +223,7 @@ struct FrontendThread {
 
 impl FrontendThread {
     fn run(self, runtime: &Runtime, handlers: impl Fn(u16) -> Handlers) {
-        let number = u16::try_from(self.number).expect("there are fewer than 2^16 cores");
+        let number = u16::try_from(self.number).expect("there are fewer than 2^16 threads");
         let Handlers { services, http, observer, memory } = handlers(number);
         let options = self.options;
         let connections = Connections {
@@ -235,6 +251,7 @@ impl FrontendThread {
                 mail: Vec::new(),
                 out: Vec::new(),
                 started: false,
+                has_interest: false,
                 stop: None,
             };
             // Spawn the pump so that it is polled in turn with the connections instead of before each one.
@@ -293,6 +310,8 @@ struct Pump {
     mail: Vec<Mail>,
     out: Vec<Outbound>,
     started: bool,
+    /// Whether the inbox may be holding back changes.
+    has_interest: bool,
     stop: Option<Stop>,
 }
 
@@ -304,8 +323,15 @@ impl Pump {
             self.inbox.put(|waiting| waiting.pump = Some(cx.waker().clone()));
         }
         // The thread is quiet if it woke only for a tick.
-        let mut is_quiet = self.timer.take_tick();
-        if is_quiet {
+        let is_tick = self.timer.take_tick();
+        let mut is_quiet = is_tick;
+        if std::mem::take(&mut self.has_interest) {
+            // The changes that were held back come first, so that responses report the latest revision.
+            is_quiet &= !self.inbox.filled.swap(false, Ordering::AcqRel);
+            self.take_inbox();
+        }
+        if is_tick {
+            self.inbox.is_busy.store(self.timer.is_busy(), Ordering::Relaxed);
             let now_ms = clock::now_ms();
             self.connections.frontend.expire(now_ms);
             hour::tick(now_ms);
@@ -339,6 +365,12 @@ impl Pump {
         if pending || !idle {
             // Run again after the runtime has polled the sockets and other tasks.
             let _ = std::pin::pin!(tokio::task::yield_now()).poll(cx);
+        } else if let interest = self.services.interest()
+            && !interest.includes_all()
+        {
+            // Changes that arrived during this turn have already scheduled another.
+            self.inbox.lock().interest = interest;
+            self.has_interest = true;
         }
         let until_ms = || clock::now_ms() + IDLE_TICK.as_millis() as u64;
         let is_quiet = is_quiet && self.services.is_quiet() && self.connections.frontend.is_quiet_until(until_ms());
@@ -362,7 +394,8 @@ impl Pump {
 
     fn take_inbox(&mut self) {
         let (connections, listeners, stop) = {
-            let mut waiting = self.inbox.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut waiting = self.inbox.lock();
+            waiting.interest = Interest::default();
             waiting.mail.take(&mut self.mail);
             pauses::record(Pause::FrontendQueue, waiting.posted_at.take().map_or(Duration::ZERO, |at| at.elapsed()));
             (std::mem::take(&mut waiting.connections), std::mem::take(&mut waiting.listeners), waiting.stop)

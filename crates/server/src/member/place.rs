@@ -24,7 +24,7 @@ pub(crate) enum Restart {
     Removed { member_id: u64, is_deliberate: bool },
     /// An operator asked for `--force-new-cluster`.
     Force,
-    /// The data directory's path now leads to another volume.
+    /// The data directory's path now leads to another volume, or a disk on which the log failed has space again.
     Reopen,
 }
 

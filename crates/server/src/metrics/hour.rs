@@ -50,7 +50,7 @@ impl Totals {
             slow: took.slow() as i64,
             median_us: took.percentile_us(50) as i64,
             slowest_us: took.percentile_us(99) as i64,
-            memory_bytes: process::anonymous_bytes().unwrap_or(0) as i64,
+            memory_bytes: crate::system::anonymous_bytes().unwrap_or(0) as i64,
             memory_limit_bytes: process::MEMORY.budget().limit().unwrap_or(0) as i64,
         }
     }

@@ -6,6 +6,7 @@ use std::fs;
 
 pub(crate) use self::memory::MEMORY;
 use super::metric;
+use crate::system;
 
 /// Renders `cetera_memory_*`, `process_*` and `os_fd_*`, omitting values that cannot be read.
 pub(super) fn render(out: &mut String) {
@@ -16,11 +17,11 @@ pub(super) fn render(out: &mut String) {
         // Field 3 of proc(5) is the first after the name.
         let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
         let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
-        let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
+        let ticks_per_second = system::clock_ticks_per_second() as f64;
         let cpu = (field(14) + field(15)) as f64 / ticks_per_second;
         metric(out, "counter", "process_cpu_seconds_total", "Total user and system CPU time spent in seconds.", cpu);
         metric(out, "gauge", "process_virtual_memory_bytes", "Virtual memory size in bytes.", field(23));
-        let resident = field(24) * rustix::param::page_size() as u64;
+        let resident = field(24) * system::page_bytes();
         metric(out, "gauge", "process_resident_memory_bytes", "Resident memory size in bytes.", resident);
         if let Some(booted) = boot_time() {
             let started = booted + field(22) as f64 / ticks_per_second;
@@ -47,14 +48,6 @@ pub(super) fn render(out: &mut String) {
         metric(out, "gauge", "process_max_fds", "Maximum number of open file descriptors.", limit);
         metric(out, "gauge", "os_fd_limit", "The file descriptor limit.", limit);
     }
-}
-
-/// Returns the resident memory that no file backs, which the kernel cannot reclaim.
-pub(crate) fn anonymous_bytes() -> Option<usize> {
-    let statm = fs::read_to_string("/proc/self/statm").ok()?;
-    let mut pages = statm.split(' ').skip(1).map(|field| field.parse::<usize>().ok());
-    let (resident, shared) = (pages.next()??, pages.next()??);
-    Some(resident.saturating_sub(shared) * rustix::param::page_size())
 }
 
 fn boot_time() -> Option<f64> {

@@ -26,7 +26,7 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, TryLockError, mpsc};
 use std::time::{Duration, Instant};
 
 use cetera_net::clock;
-use cetera_node::event::{Event, Reply, Ticket};
+use cetera_node::event::{Event, EventBatch, Reply, Ticket};
 use cetera_node::shell::{Inbox, Next, SteppedBy, Stepper};
 use cetera_node::{Fatal, Published};
 use cetera_proto::ceterapb::PeerMessage;
@@ -66,6 +66,8 @@ struct Shared {
     waiting: AtomicUsize,
     /// Notified when an inbox that was full of peer messages is drained.
     peer_capacity: Notify,
+    /// One more than the position of the last mailbox that has ever subscribed to changes.
+    subscribers: AtomicUsize,
     disk_low: AtomicBool,
     is_forcing: AtomicBool,
     work: Pools,
@@ -116,6 +118,7 @@ impl NodeHandle {
             changed: Condvar::new(),
             waiting: AtomicUsize::new(0),
             peer_capacity: Notify::new(),
+            subscribers: AtomicUsize::new(0),
             disk_low: AtomicBool::new(false),
             work,
             blocking: Mutex::default(),
@@ -209,8 +212,10 @@ impl NodeHandle {
     /// checks [`MailBox::wants_changes`]. The `published` lock orders the two, so the change is either in the state
     /// that the frontend reads or posted to its mailbox.
     pub fn subscribe_changes(&self, frontend: u16, wanted: bool) {
-        if let Some((_, mailbox)) = lock(&self.0.input).mailboxes.iter().find(|(number, _)| *number == frontend) {
-            mailbox.subscribe_changes(wanted);
+        let input = lock(&self.0.input);
+        if let Some(at) = input.mailboxes.iter().position(|(number, _)| *number == frontend) {
+            self.0.subscribers.fetch_max(at + 1, Ordering::Relaxed);
+            input.mailboxes[at].1.subscribe_changes(wanted);
         }
     }
 
@@ -328,8 +333,8 @@ impl NodeHandle {
     }
 
     pub(crate) fn complete_job(&self, ticket: Ticket, result: Result<JobOutput, Status>) {
-        let mailboxes = lock(&self.0.input).mailboxes.clone();
-        self.post(&mailboxes, [(ticket, Mail::Work(ticket, result))]);
+        let mailbox = lock(&self.0.input).mailboxes.iter().find(|(number, _)| *number == ticket.frontend).cloned();
+        self.post(mailbox.as_slice(), [(ticket, Mail::Work(ticket, result))]);
     }
 }
 
@@ -487,9 +492,20 @@ impl NodeHandle {
         self.0.disk_low.store(low, Ordering::Release);
     }
 
+    /// Posts changes to the subscribed frontends. Call this after publishing; see [`NodeHandle::subscribe_changes`].
+    pub(super) fn post_changes(&self, mailboxes: &[(u16, Arc<dyn MailBox>)], batch: &Arc<EventBatch>) {
+        let mut mail = Vec::new();
+        // Most mailboxes of a large machine belong to threads that have never started.
+        let subscribers = mailboxes.iter().take(self.0.subscribers.load(Ordering::Relaxed));
+        for (_, mailbox) in subscribers.filter(|(_, mailbox)| mailbox.wants_changes()) {
+            mail.push(Mail::Events(Arc::clone(batch)));
+            mailbox.post(&mut mail);
+        }
+    }
+
     /// Posts mail in one batch per frontend.
     pub(super) fn post(&self, mailboxes: &[(u16, Arc<dyn MailBox>)], mail: impl IntoIterator<Item = (Ticket, Mail)>) {
-        let mut by_front: Vec<Vec<Mail>> = mailboxes.iter().map(|_| Vec::new()).collect();
+        let mut by_front: Vec<Vec<Mail>> = Vec::new();
         for (ticket, mail) in mail {
             if ticket.frontend == INTERNAL_FRONTEND {
                 // The requester may have timed out.
@@ -497,6 +513,7 @@ impl NodeHandle {
                     deliver(mail);
                 }
             } else if let Some(at) = mailboxes.iter().position(|(frontend, _)| *frontend == ticket.frontend) {
+                by_front.resize_with(by_front.len().max(at + 1), Vec::new);
                 by_front[at].push(mail);
             }
         }

@@ -25,6 +25,8 @@ use crate::requests::slow::{self, Activity};
 
 /// Pause between preallocation chunks, which leaves disk time for the log's own writes.
 const PREPARE_PAUSE: Duration = Duration::from_millis(8);
+/// Interval for testing a disk on which the log failed for lack of space.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Log {
     /// Held during writes and fsyncs.
@@ -39,6 +41,8 @@ pub(super) struct Log {
     queued_at: Mutex<Option<Instant>>,
     prepare: mpsc::Sender<ShellJob>,
     wake: Condvar,
+    /// Set once a log that failed on a full disk could be opened again.
+    pub(super) can_reopen: AtomicBool,
     /// Tells the log thread to exit. Set under the `queue` lock.
     ended: AtomicBool,
 }
@@ -56,6 +60,7 @@ impl Log {
             queued_at: Mutex::default(),
             prepare,
             wake: Condvar::new(),
+            can_reopen: AtomicBool::new(false),
             ended: AtomicBool::new(false),
         }
     }
@@ -130,6 +135,21 @@ impl Log {
         written.event
     }
 
+    /// Waits until the disk has space or the log ends. The node, whose log has failed, serves reads in the meantime.
+    fn await_space(&self) {
+        log::warning!("the disk is full; this member restarts itself once there is free space");
+        let is_running = |_: &mut VecDeque<WalWrite>| !self.ended.load(Ordering::Acquire);
+        while self
+            .wake
+            .wait_timeout_while(lock(&self.queue), PROBE_INTERVAL, is_running)
+            .is_ok_and(|it| it.1.timed_out())
+        {
+            if lock(&self.writer).probe_space() {
+                return self.can_reopen.store(true, Ordering::Relaxed);
+            }
+        }
+    }
+
     /// Has the jobs thread call [`Log::find_space`] if the log is full.
     pub(super) fn request_space(&self) {
         if self.space.is_full() && !self.seeks_space.swap(true, Ordering::AcqRel) {
@@ -179,13 +199,19 @@ impl Log {
             if full {
                 put_back(writes, &mut lock(&self.queue));
             }
+            let needs_space = matches!(event, Some(Event::LogFailed)) && writer.has_failed_for_space();
             drop(writer);
             if let Some(event) = event {
                 // This thread steps the node only if no more writes are waiting.
                 let is_idle = lock(&self.queue).is_empty();
                 if is_idle { node.send_and_step(event) } else { node.send(event) }
             }
-            if full && !was_full {
+            if needs_space {
+                if std::mem::take(&mut is_busy) {
+                    node.set_log_busy(false);
+                }
+                self.await_space();
+            } else if full && !was_full {
                 log::warning!("the disk is full; the write-ahead log is waiting for free space");
             } else if was_full && !full {
                 log::info!("disk space is available; the write-ahead log has resumed");

@@ -6,8 +6,6 @@
 
 use std::time::{Duration, Instant};
 
-use rustix::time::{ClockId, clock_gettime};
-
 /// Scans may use the time of one in this many cores. Sending and receiving their output takes about twice as much again.
 const CORES_PER_SHARE: u32 = 8;
 /// Unused time accumulates for this long.
@@ -42,11 +40,6 @@ impl Pacer {
         }
         self.paid_at.saturating_duration_since(now + BURST)
     }
-}
-
-/// Returns the CPU time that this thread has used. Unlike elapsed time, it excludes waiting for the disk.
-pub(super) fn thread_cpu_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 #[cfg(test)]

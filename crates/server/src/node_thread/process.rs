@@ -136,10 +136,7 @@ impl Environment for Process {
 
     fn changed(&mut self, batch: Arc<EventBatch>) {
         METRICS.applied(&batch);
-        // Check subscriptions only after publishing; see `NodeHandle::subscribe_changes`.
-        for (_, mailbox) in self.mailboxes.iter().filter(|(_, mailbox)| mailbox.wants_changes()) {
-            mailbox.post(&mut vec![Mail::Events(batch.clone())]);
-        }
+        self.handle.post_changes(&self.mailboxes, &batch);
     }
 
     fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>) {

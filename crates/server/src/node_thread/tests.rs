@@ -306,6 +306,7 @@ fn an_unsubscribed_frontend_receives_no_changes() {
     let (other, sockets) = (Arc::new(TestBox::default()), Frontends::inboxes(1).remove(0));
     member.handle.register(1, other.clone());
     member.handle.register(2, sockets.clone());
+    let handle = member.handle.clone();
     let mut put = |n| {
         let call = member.put(n, 10);
         assert_eq!(member.status(call), Some(ok()));
@@ -313,7 +314,7 @@ fn an_unsubscribed_frontend_receives_no_changes() {
         lock(&other.mail).drain(..).filter(|mail| matches!(mail, Mail::Events(_))).count()
     };
     assert_eq!(put(0), 0);
-    other.subscribe_changes(true);
+    handle.subscribe_changes(1, true);
     assert_eq!(put(1), 1);
     other.subscribe_changes(false);
     assert_eq!(put(2), 0);

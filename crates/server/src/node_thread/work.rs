@@ -3,7 +3,8 @@
 //!
 //! The pool sizes limit how much CPU time this work takes. The threads keep the normal priority, because clients wait
 //! for them and they share locks with the node: at a lower priority, other processes on the host would starve them.
-//! A thread starts only when work arrives and all others of its pool are busy.
+//! A thread starts only when work arrives and all others of its pool are busy. When the load falls, all but one of
+//! them exit, which frees their memory.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -17,11 +18,14 @@ pub use cetera_services::{Work, WorkKind};
 
 use super::handle::NodeHandle;
 use super::lock;
-use super::pacer::{Pacer, thread_cpu_time};
+use super::pacer::Pacer;
 use crate::requests::slow::{self, Activity};
+use crate::system::thread_cpu_time;
 
 /// Queue limit per kind of work. Beyond it, requests fail with `TooManyRequests`.
 const WAITING_MAX: usize = 4_096;
+/// A pool shrinks once it has not needed all of its threads for this long.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Pools([Arc<Pool>; 3]);
 
@@ -41,6 +45,8 @@ struct State {
     threads: Vec<JoinHandle<()>>,
     /// Work that is queued or running.
     unfinished: usize,
+    /// When the pool last needed all of its threads.
+    needed_at: Option<Instant>,
     has_warned: bool,
     has_ended: bool,
 }
@@ -88,6 +94,9 @@ impl Pools {
             return Err(Error::RequestTooManyRequests);
         }
         state.unfinished += 1;
+        if state.unfinished >= state.threads.len() {
+            state.needed_at = Some(Instant::now());
+        }
         state.queue.push_back((ticket, work));
         drop(state);
         pool.wake.notify_one();
@@ -131,8 +140,20 @@ impl Pool {
         }
     }
 
+    /// Waits for work. Returns `None` if this thread must exit.
     fn next(&self) -> Option<(Ticket, Work)> {
-        let state = self.wake.wait_while(lock(&self.state), |state| state.queue.is_empty() && !state.has_ended);
-        state.unwrap_or_else(PoisonError::into_inner).queue.pop_front()
+        let mut state = lock(&self.state);
+        while state.queue.is_empty() && !state.has_ended {
+            let left = SPARE_TIMEOUT.saturating_sub(state.needed_at.map_or(Duration::ZERO, |at| at.elapsed()));
+            state = match state.threads.len() {
+                ..=1 => self.wake.wait(state).unwrap_or_else(PoisonError::into_inner),
+                _ if left.is_zero() => {
+                    state.threads.retain(|other| other.thread().id() != thread::current().id());
+                    break;
+                }
+                _ => self.wake.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0,
+            };
+        }
+        state.queue.pop_front()
     }
 }

@@ -12,7 +12,7 @@ const NONE: u32 = u32::MAX;
 pub(super) type End = Option<Bytes>;
 
 /// A set of distinct ranges, each with a caller-defined value.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Intervals {
     nodes: Vec<Node>,
     free: Vec<u32>,
@@ -20,7 +20,7 @@ pub(super) struct Intervals {
     priorities: Rng,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Node {
     start: Bytes,
     end: End,

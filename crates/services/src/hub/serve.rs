@@ -217,7 +217,7 @@ impl Hub {
     fn serve_events(&mut self, pass: Pass<'_>, sink: &mut impl Sink) {
         let group = usize::from(pass.group);
         let mut budget = PASS_PARTS * self.options.part_bytes;
-        let mut targets = std::mem::take(&mut self.groups[group].targets);
+        let mut targets = std::mem::take(Arc::make_mut(&mut self.groups[group].targets));
         for (position, event) in pass.events.iter().enumerate() {
             targets.hit(&event.key, position as u32);
             budget += 2 * event.event.len();
@@ -228,7 +228,7 @@ impl Hub {
             self.serve_target(pass, targets.target(*target), &mut deferred, sink);
         }
         targets.recycle(touched);
-        self.groups[group].targets = targets;
+        *Arc::make_mut(&mut self.groups[group].targets) = targets;
         for (watcher, from) in deferred.parked {
             self.park(watcher, from);
         }

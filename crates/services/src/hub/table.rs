@@ -1,6 +1,7 @@
 //! Defines the streams and groups of a hub, and the slab that stores them.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use cetera_mvcc::Summary;
 
@@ -79,7 +80,8 @@ impl Stream {
 /// Watchers that share a cursor.
 #[derive(Debug, Default)]
 pub(super) struct Group {
-    pub(super) targets: Targets,
+    /// Shared only with an [`Interest`](super::Interest).
+    pub(super) targets: Arc<Targets>,
     /// The next revision to read.
     pub(super) next: i64,
     /// The part of a large revision that has been examined so far.

@@ -48,7 +48,7 @@ impl Keys {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Target {
     pub(super) keys: Arc<Keys>,
     /// Slots of the watchers, in no particular order.
@@ -57,7 +57,7 @@ pub(super) struct Target {
     pub(super) hits: Vec<u32>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Targets {
     /// Used only for lookups. Never iterate over it, because hash order would make the hub nondeterministic.
     exact: HashMap<Bytes, u32>,

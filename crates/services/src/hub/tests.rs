@@ -109,7 +109,11 @@ impl World {
     }
 
     fn deliver(&mut self, batch: &Arc<EventBatch>) {
+        let state = |world: &World| (world.received.messages.len(), world.received.parts, world.hub.stats());
+        let is_contiguous = batch.events.first().is_some_and(|event| event.revision.main <= self.hub.head());
+        let ignored = (is_contiguous && !self.hub.interest().includes(batch)).then(|| state(self));
         self.hub.deliver(batch, &mut self.received);
+        assert!(ignored.is_none_or(|before| before == state(self)), "a batch outside the interest had an effect");
     }
 
     /// Publishes the view and delivers the pending changes.
@@ -206,4 +210,23 @@ fn line(response: &WatchResponse) -> String {
 
 fn lines(responses: &[WatchResponse]) -> Vec<String> {
     responses.iter().map(line).collect()
+}
+
+#[test]
+fn the_interest_covers_watched_keys_and_pending_progress_requests() {
+    let mut world = World::new(HubOptions::default());
+    let stream = world.hub.open();
+    world.create(stream, on("a"));
+    world.create(stream, over("m", "p"));
+    for (key, is_included) in [("a", true), ("b", false), ("n", true), ("p", false)] {
+        world.write(|txn| _ = txn.put(key.as_bytes(), b"", 0));
+        world.publish();
+        let batch = world.batch();
+        assert_eq!(world.hub.interest().includes(&batch), is_included, "{key}");
+        world.hub.progress(stream, &mut world.received);
+        assert!(world.hub.interest().includes(&batch), "the response waits for {key}");
+        world.deliver(&batch);
+    }
+    let replaced = world.batch();
+    assert!(world.hub.interest().includes(&replaced));
 }

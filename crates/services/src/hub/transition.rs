@@ -1,5 +1,7 @@
 //! Defines the single function that changes a watcher's state.
 
+use std::sync::Arc;
+
 use super::Hub;
 use super::loads::Reader;
 use super::targets::Place;
@@ -16,7 +18,7 @@ impl Hub {
 
         // The last watcher in the list takes the removed one's position.
         let moved = match from.group() {
-            Some(group) => self.groups[group].targets.remove(place),
+            Some(group) => Arc::make_mut(&mut self.groups[group].targets).remove(place),
             None if from == State::Parked => {
                 owner.parked.swap_remove(place.at as usize);
                 owner.parked.get(place.at as usize).copied()
@@ -34,7 +36,7 @@ impl Hub {
         let moving = self.watchers.at_mut(watcher);
         moving.state = to;
         if let Some(group) = to.group() {
-            (moving.place, moving.keys) = self.groups[group].targets.add(&moving.keys, watcher);
+            (moving.place, moving.keys) = Arc::make_mut(&mut self.groups[group].targets).add(&moving.keys, watcher);
         } else if to == State::Parked {
             moving.place = Place { target: 0, at: owner.parked.len() as u32 };
             owner.parked.push(watcher);

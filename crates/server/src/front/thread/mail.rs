@@ -3,6 +3,10 @@
 use cetera_services::limits;
 use cetera_services::transport::Mail;
 
+/// The changes that may wait for a thread that has no use for them.
+const HELD_BATCHES_MAX: usize = 1_024;
+const HELD_BYTES_MAX: usize = 1 << 20;
+
 #[derive(Default)]
 pub(super) struct MailQueue {
     mail: Vec<Mail>,
@@ -29,6 +33,11 @@ impl MailQueue {
         } else {
             self.mail.append(mail);
         }
+    }
+
+    /// Returns whether the thread must empty the queue, even if nothing in it is urgent.
+    pub(super) fn is_long(&self) -> bool {
+        self.mail.len() > HELD_BATCHES_MAX || self.event_bytes > HELD_BYTES_MAX
     }
 
     /// Moves all mail into `empty`.

@@ -1,6 +1,10 @@
 //! Starts frontend threads on demand, and gives each new connection to the thread that has the fewest.
+//!
+//! A connection never moves to another thread, so connections are spread before their load is known. To keep idle ones
+//! cheap, the number of threads grows only with the square root of their number, unless the threads are busy.
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
@@ -34,11 +38,15 @@ impl Pool {
         Ok(pool)
     }
 
-    /// Starts another thread if each has a connection and the limit allows it.
+    /// Starts another thread if the one with the fewest connections is crowded or busy, and the limit allows it.
     fn grow(self: &Arc<Self>, State { launch, threads }: &mut State) -> io::Result<()> {
+        let connections = threads.iter().map(|(_, share)| Arc::strong_count(share) - 1);
+        let is_needed = connections.zip(&self.inboxes).min_by_key(|(count, _)| *count).is_none_or(|(count, inbox)| {
+            count >= threads.len().div_ceil(2) || count > 0 && inbox.is_busy.load(Ordering::Relaxed)
+        });
         if let Some(launch) = launch
+            && is_needed
             && threads.len() < self.inboxes.len()
-            && threads.iter().all(|(_, share)| Arc::strong_count(share) > 1)
         {
             threads.push((launch(threads.len(), self)?, Share::default()));
         }
@@ -93,5 +101,16 @@ mod tests {
         assert_eq!(open.map(|(number, _)| number), [0, 1, 2, 0, 1]);
         assert_eq!(pool.close().len(), 3);
         assert!(pool.choose().is_none());
+    }
+
+    #[test]
+    fn idle_connections_share_threads_and_busy_ones_do_not() {
+        for (is_busy, threads) in [(false, 15), (true, 100)] {
+            let inboxes = Frontends::inboxes(256);
+            inboxes.iter().for_each(|inbox| inbox.is_busy.store(is_busy, Ordering::Relaxed));
+            let pool = Pool::start(inboxes, Box::new(|_, _| Ok(std::thread::spawn(|| ())))).unwrap();
+            let _open = [(); 100].map(|()| pool.choose().unwrap());
+            assert_eq!(pool.close().len(), threads);
+        }
     }
 }

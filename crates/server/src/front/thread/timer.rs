@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, Sleep};
 
 use crate::metrics::pauses::{self, Pause};
+use crate::system::thread_cpu_time;
 
 /// Interval between service ticks and deadline checks.
 const TICK: Duration = Duration::from_millis(100);
@@ -22,6 +23,8 @@ pub(super) struct Timer {
     idle: Duration,
     ticked_at: Instant,
     sleep: Pin<Box<Sleep>>,
+    /// When [`Timer::is_busy`] was last called, and the thread's CPU time then.
+    sampled: (Instant, Duration),
 }
 
 impl Timer {
@@ -36,6 +39,7 @@ impl Timer {
             idle: idle.max(busy),
             ticked_at: now.checked_sub(busy).unwrap_or(now),
             sleep: Box::pin(tokio::time::sleep_until(now)),
+            sampled: (now, thread_cpu_time()),
         }
     }
 
@@ -49,6 +53,12 @@ impl Timer {
             pauses::record(Pause::FrontendQueue, now.saturating_duration_since(self.sleep.deadline() + PRECISION));
         }
         is_due
+    }
+
+    /// Returns whether this thread has used more than half of a CPU since the last call.
+    pub(super) fn is_busy(&mut self) -> bool {
+        let (at, used) = std::mem::replace(&mut self.sampled, (Instant::now(), thread_cpu_time()));
+        2 * self.sampled.1.saturating_sub(used) > (self.sampled.0 - at).max(self.busy)
     }
 
     /// Has the task woken for the next tick, or after `alarm` if that is sooner.

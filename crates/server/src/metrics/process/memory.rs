@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cetera_services::budget::{Budget, Category};
 
-use super::anonymous_bytes;
 use crate::metrics::{family, metric};
+use crate::system::anonymous_bytes;
 
 pub(crate) static MEMORY: Memory = Memory { budget: Mutex::new(None), evictions: AtomicU64::new(0) };
 

@@ -1,4 +1,4 @@
-//! Finds the memory limit of the process's cgroup, in either version of the cgroup interface.
+//! Finds the limits of the process's cgroup, in either version of the cgroup interface.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -6,19 +6,29 @@ use std::path::{Component, Path, PathBuf};
 /// Version 1 reports "no limit" as the largest multiple of the page size below 2^63.
 const UNLIMITED_MIN: u64 = 1 << 62;
 
-/// Returns the lowest limit of the cgroup and its ancestors, and the file that sets it. `root` is the root of the file
-/// system.
-pub(super) fn limit(root: &Path) -> Option<(usize, PathBuf)> {
+/// Returns the lowest memory limit of the cgroup and its ancestors, and the file that sets it. `root` is the root of the
+/// file system.
+pub(crate) fn limit(root: &Path) -> Option<(usize, PathBuf)> {
+    // Version 1 includes the ancestors that a container cannot see in `memory.stat`.
+    lowest(root, "memory", &["memory.max", "memory.high", "memory.limit_in_bytes", "memory.stat"])
+}
+
+/// Returns the most threads that the cgroup allows.
+pub(crate) fn thread_limit(root: &Path) -> Option<usize> {
+    lowest(root, "pids", &["pids.max"]).map(|(threads, _)| threads)
+}
+
+fn lowest(root: &Path, controller: &str, names: &[&str]) -> Option<(usize, PathBuf)> {
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
     let mounts = fs::read(root.join("proc/self/mountinfo")).ok()?;
     let mounts = String::from_utf8_lossy(&mounts);
     let mut files = Vec::new();
-    for mount in mounts.lines().filter_map(Mount::parse) {
-        let Some(group) = mount.group(&groups) else { continue };
-        // Version 1 includes the ancestors that a container cannot see in `memory.stat`.
-        let names = if mount.is_v2 { ["memory.max", "memory.high"] } else { ["memory.limit_in_bytes", "memory.stat"] };
+    for mount in mounts.lines().filter_map(|line| Mount::parse(line, controller)) {
+        let Some(group) = mount.group(&groups, controller) else { continue };
         let top = root.join(mount.point.trim_start_matches('/'));
-        files.extend(group.ancestors().flat_map(|group| names.map(|name| top.join(group).join(name))));
+        for group in group.ancestors() {
+            files.extend(names.iter().map(|name| top.join(group).join(name)));
+        }
     }
     files.into_iter().filter_map(|file| Some((read_limit(&file)?, file))).min_by_key(|(bytes, _)| *bytes)
 }
@@ -30,7 +40,7 @@ fn read_limit(file: &Path) -> Option<usize> {
     usize::try_from(bytes).ok()
 }
 
-/// A mounted hierarchy that may have the memory controller.
+/// A mounted hierarchy that may have the controller.
 struct Mount {
     /// The cgroup that appears at the mount point.
     top: String,
@@ -40,11 +50,11 @@ struct Mount {
 
 impl Mount {
     /// Parses a line of `mountinfo`; see proc(5).
-    fn parse(line: &str) -> Option<Mount> {
+    fn parse(line: &str, controller: &str) -> Option<Mount> {
         let (place, source) = line.split_once(" - ")?;
         let is_v2 = match source.split(' ').collect::<Vec<_>>()[..] {
             ["cgroup2", ..] => true,
-            ["cgroup", _, options] if has_memory(options) => false,
+            ["cgroup", _, options] if has(options, controller) => false,
             _ => return None,
         };
         let mut paths = place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
@@ -52,18 +62,18 @@ impl Mount {
     }
 
     /// Returns the process's cgroup relative to the mount point, or `None` if this mount does not contain it.
-    fn group<'a>(&self, groups: &'a str) -> Option<&'a Path> {
+    fn group<'a>(&self, groups: &'a str, controller: &str) -> Option<&'a Path> {
         let path = groups.lines().find_map(|line| {
             let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-            (if self.is_v2 { controllers.is_empty() } else { has_memory(controllers) }).then_some(path)
+            (if self.is_v2 { controllers.is_empty() } else { has(controllers, controller) }).then_some(path)
         })?;
         let path = Path::new(path).strip_prefix(&self.top).ok()?;
         path.components().all(|part| part != Component::ParentDir).then_some(path)
     }
 }
 
-fn has_memory(list: &str) -> bool {
-    list.split(',').any(|name| name == "memory")
+fn has(list: &str, controller: &str) -> bool {
+    list.split(',').any(|name| name == controller)
 }
 
 #[cfg(test)]

@@ -1,0 +1,111 @@
+//! Tests a member on machines with many CPUs, and on file systems that need space to overwrite a file.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+
+use super::cluster;
+use super::member::{Member, Place, ctl, until};
+
+/// A connection to the JSON gateway.
+struct Connection(BufReader<TcpStream>);
+
+impl Connection {
+    fn open(place: &Place) -> Connection {
+        let stream = TcpStream::connect(place.client.trim_start_matches("http://")).expect("a connection");
+        stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a timeout");
+        Connection(BufReader::new(stream))
+    }
+
+    fn post(&mut self, path: &str, body: &str) {
+        let request =
+            format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        self.0.get_mut().write_all(request.as_bytes()).expect("sent");
+    }
+
+    /// Reads up to the end of the JSON object that contains `text`.
+    fn receive(&mut self, text: &str) {
+        let mut read = Vec::new();
+        while !String::from_utf8_lossy(&read).contains(text) {
+            assert!(self.0.read_until(b'}', &mut read).expect("a response") > 0, "the member closed the connection");
+        }
+    }
+
+    fn put(&mut self, key: &str) {
+        self.post("/v3/kv/put", &format!(r#"{{"key":"{}"}}"#, BASE64_STANDARD.encode(key)));
+        self.receive("revision");
+    }
+}
+
+/// Returns how often each frontend thread has slept.
+fn sleeps(member: &Member) -> BTreeMap<String, u64> {
+    let threads = fs::read_dir(format!("/proc/{}/task", member.pid())).expect("the member runs");
+    let statuses = threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok());
+    let counts = statuses.filter_map(|status| {
+        let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+        Some((field("Name:")?.to_owned(), field("voluntary_ctxt_switches:")?.parse().ok()?))
+    });
+    counts.filter(|(name, _)| name.starts_with("front-")).collect()
+}
+
+#[test]
+fn a_write_wakes_only_the_threads_that_watch_its_key() {
+    const PUTS: u64 = 300;
+    let dir = tempfile::tempdir().expect("a directory");
+    let place = Place::new("one", dir.path());
+    let member = place.start(&[&cluster(&[&place]), "--threads=256"]);
+    member.await_serving();
+    let watch = |number| {
+        let (mut connection, key) = (Connection::open(&place), BASE64_STANDARD.encode(format!("watched/{number}")));
+        connection.post("/v3/watch", &format!(r#"{{"create_request":{{"key":"{key}"}}}}"#));
+        connection.receive("created");
+        connection
+    };
+    let (watches, mut writer) = ((0..100).map(watch).collect::<Vec<_>>(), Connection::open(&place));
+
+    let (before, began) = (sleeps(&member), Instant::now());
+    assert!((10..30).contains(&before.len()), "{before:?}");
+    (0..PUTS).for_each(|number| writer.put(&format!("other/{number}")));
+    // A thread also wakes up to ten times per second for its timers.
+    let (after, allowed) = (sleeps(&member), PUTS / 10 + 10 * (began.elapsed().as_secs() + 1));
+    let woken = before.iter().filter(|(name, count)| after[*name] - **count > allowed);
+    assert!(woken.count() <= 1, "{before:?}, then {after:?}");
+
+    for (number, mut watch) in watches.into_iter().enumerate() {
+        writer.put(&format!("watched/{number}"));
+        watch.receive("events");
+    }
+}
+
+#[test]
+fn a_member_whose_log_failed_on_a_full_disk_serves_reads_and_then_resumes() {
+    for fault in ["write_error", "sync_error"] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let place = Place { binary: env!("CARGO_BIN_EXE_cetera-faults").into(), ..Place::new("one", dir.path()) };
+        let faults = dir.path().join("faults");
+        let member =
+            place.start_with(&[&cluster(&[&place])], &[("CETERA_TEST_FAULTS", faults.to_str().expect("text"))]);
+        member.await_serving();
+        ctl(&place.client, &["put", "before", "kept"]).expect("a put");
+
+        // The member reads its faults in the background. A put that still succeeds could leave records unwritten, after
+        // which the member exits instead, so these requests change no key.
+        cetera_testbed::wait::until("the record to be written", || {
+            let segments = fs::read_dir(place.data.join("member/log")).expect("a revision log");
+            let mut contents = segments.filter_map(|segment| fs::read(segment.ok()?.path()).ok());
+            contents.any(|bytes| bytes.windows(4).take(4_096).any(|bytes| bytes == b"kept"))
+        });
+        fs::write(&faults, format!("{fault} {}\n", rustix::io::Errno::NOSPC.raw_os_error())).expect("a file");
+        cetera_testbed::wait::until("a write to fail", || ctl(&place.client, &["del", "missing"]).is_err());
+        member.await_log("this member restarts itself once there is free space");
+        until(&place.client, &["get", "before", "--consistency=s"], |printed| printed.contains("kept"));
+
+        fs::write(&faults, format!("{fault} 0\n")).expect("a file");
+        until(&place.client, &["put", "after", "value"], |_| true);
+        assert_eq!(ctl(&place.client, &["get", "before", "--print-value-only"]).expect("a read"), "kept\n");
+    }
+}
