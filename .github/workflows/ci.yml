@@ -77,6 +77,11 @@ jobs:
           persist-credentials: false
       - run: rustup default 1.95.0
       - run: cargo build --locked -p cetera-etcd -p cetera-client -p cetera-compat ${{ matrix.packages }}
+      - name: Test the storage layer and run the recorded scripts
+        if: runner.os == 'macOS'
+        run: |
+          cargo test --locked -p cetera-storage
+          cargo run --locked -p cetera-parity -- check --server target/debug/cetera
 
   advisories:
     runs-on: ubuntu-latest

@@ -13,9 +13,13 @@ jobs:
     uses: ./.github/workflows/ci.yml
 
   build:
-    runs-on: ubuntu-latest
+    # Each architecture is built natively, because profile-guided optimization runs the server.
+    strategy:
+      matrix:
+        runner: [ubuntu-latest, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
-    # The binary must run on Debian 12, so it must not link to a newer glibc. Podman needs the privileges.
+    # Podman needs the privileges.
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
@@ -37,10 +41,14 @@ jobs:
           init-shell: none
           generate-run-shell: false
       - run: scripts/test-deps podman runc
+      - name: Update glibc to the version whose source is available
+        run: apt-get update && apt-get install --yes libc6-dev
       - run: scripts/release --output target/files
+      - name: Add the source of glibc, as its license requires
+        run: cd target/files && apt-get download glibc-source
       - uses: actions/upload-artifact@v4
         with:
-          name: release
+          name: release-${{ matrix.runner }}
           path: target/files
           if-no-files-found: error
 
@@ -54,7 +62,11 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: release
+          pattern: release-*
+          path: parts
+      - name: Merge the files of both architectures
+        run: for part in parts/*; do cp "$part"/* .; done
+      - run: rm -r parts SHA256SUMS && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .
       - run: >-
           gh release create "$GITHUB_REF_NAME" ./* --repo "$GITHUB_REPOSITORY" --draft --verify-tag
           --title "Cetera ${GITHUB_REF_NAME#v}"

@@ -11,7 +11,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 150
+    timeout-minutes: 240
     # The package test installs the server in Debian 12, so it must not link to a newer glibc. The tests mount file
     # systems, which needs privileges.
     container:
@@ -34,4 +34,4 @@ jobs:
       # The kubelet step needs cgroup v1, which hosted runners lack.
       - run: >-
           ./scripts/test --weekly etcd-3.6 s3 compat libraries install kubernetes apiserver console-schema package
-          release dashboard site
+          release dashboard site file-systems arm64 windows macos

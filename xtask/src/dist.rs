@@ -1,15 +1,18 @@
 //! Builds the server for distribution, with fat LTO and profile-guided optimization.
 //!
 //! An instrumented build runs the benchmark workloads, and a second build is optimized with the resulting profile.
-//! A request wakes several threads in turn, each with cold caches, so a compact hot path matters. The binary needs a
-//! glibc at least as new as the build machine's.
+//! A request wakes several threads in turn, each with cold caches, so a compact hot path matters.
+//!
+//! By default, the binary needs a glibc at least as new as the build machine's. A static binary contains glibc instead.
+//! It does not use musl, whose `memcpy` nearly doubles the cost of a read.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
-use crate::shell::{self, Result, output, say, target_dir};
+use crate::platform::{Linux, STATIC, host, libraries, rustc_property};
+use crate::shell::{self, Result, say, target_dir};
 
 /// The training workloads: a benchmark and the parts to run.
 const LOADS: [(&str, &str); 2] = [
@@ -26,21 +29,41 @@ const NO_VALUES: &str = "-Cllvm-args=-disable-vp";
 /// Has the linker group the code that the training never ran, so that it stays out of resident memory.
 const GROUP_COLD_CODE: &str = "-Clink-arg=-Wl,-z,keep-text-section-prefix";
 
+/// The first glibc that resolves names without loading modules.
+const STATIC_GLIBC_MIN: u32 = 34;
+
 /// Implements `cargo xtask dist`.
 pub(crate) fn run(args: &[String]) -> Result {
-    if !args.is_empty() {
-        return Err("usage: cargo xtask dist".to_owned());
-    }
-    say(&format!("{}\n", server()?));
+    let server = match args {
+        [] => server()?,
+        [option, architecture] if option == "--static" => static_server(architecture)?,
+        _ => return Err("usage: cargo xtask dist [--static amd64|arm64]".to_owned()),
+    };
+    say(&format!("{server}\n"));
     Ok(())
 }
 
 /// Builds the server, unless it is up to date, and returns its path.
 pub(crate) fn server() -> Result<String> {
-    let dir = target_dir().join("dist");
+    trained(&target_dir().join("dist"), &[])
+}
+
+/// Builds a static server. One for another architecture cannot be trained here, so it gets only LTO.
+fn static_server(architecture: &str) -> Result<String> {
+    let (target, dir) = (Linux::named(architecture)?, target_dir().join(format!("dist-{architecture}")));
+    target.install()?;
+    let glibc = target.glibc_version()?;
+    if glibc.split(['.', '-']).nth(1).and_then(|minor| minor.parse().ok()) < Some(STATIC_GLIBC_MIN) {
+        return Err(format!("a static build needs glibc 2.{STATIC_GLIBC_MIN} or later, but this system has {glibc}"));
+    }
+    if target.is_host()? { trained(&dir, &[STATIC]) } else { target.build_static("lto", &dir) }
+}
+
+/// Builds a server for this machine with profile-guided optimization.
+fn trained(dir: &Path, linking: &[&str]) -> Result<String> {
     let server = dir.join("cetera");
     let merge = profdata()?;
-    let instrumented = build(&dir.join("counting"), &INSTRUMENT.map(str::to_owned))?;
+    let instrumented = build(&dir.join("counting"), &[&INSTRUMENT, linking].concat())?;
     if modified(&server) < modified(&instrumented) {
         let profile = dir.join("profile");
         train(&instrumented, &merge, &profile)?;
@@ -48,8 +71,8 @@ pub(crate) fn server() -> Result<String> {
         // Cargo does not track the profile's contents, and would reuse artifacts built with the previous one.
         remove(&build_dir)?;
         let use_profile = format!("-Cprofile-use={}", profile.join("merged").display());
-        let mut flags = vec![use_profile, NO_VALUES.to_owned()];
-        flags.extend(cfg!(target_os = "linux").then(|| GROUP_COLD_CODE.to_owned()));
+        let mut flags = [&[&use_profile, NO_VALUES], linking].concat();
+        flags.extend(cfg!(target_os = "linux").then_some(GROUP_COLD_CODE));
         let built = build(&build_dir, &flags)?;
         fs::copy(&built, &server).map_err(|error| format!("{}: {error}", server.display()))?;
     }
@@ -57,7 +80,7 @@ pub(crate) fn server() -> Result<String> {
 }
 
 /// Compiles the server in a separate target directory. An explicit `--target` keeps the flags away from build scripts.
-fn build(target_dir: &Path, flags: &[String]) -> Result<PathBuf> {
+fn build(target_dir: &Path, flags: &[&str]) -> Result<PathBuf> {
     let target = host()?;
     let args =
         ["build", "--profile=lto", "--locked", "--quiet", "-p", "cetera", "--bin", "cetera", "--target", &target];
@@ -92,22 +115,6 @@ fn profdata() -> Result<PathBuf> {
     }
     let package = format!("llvm-tools={}", rustc_property("LLVM version")?);
     Ok(Path::new(&shell::locate("conda", &[&package])?).join("llvm-profdata"))
-}
-
-/// Returns the sysroot directory for a target.
-pub(crate) fn libraries(target: &str) -> Result<PathBuf> {
-    Ok(shell::sysroot()?.join("lib/rustlib").join(target))
-}
-
-/// Returns the host's target triple.
-fn host() -> Result<String> {
-    rustc_property("host")
-}
-
-fn rustc_property(name: &str) -> Result<String> {
-    let version = output(Command::new("rustc").arg("-vV"))?;
-    let value = version.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
-    value.map(str::to_owned).ok_or_else(|| format!("`rustc -vV` printed no {name}: {version:?}"))
 }
 
 /// Returns a file's modification time, or `None` if the file is missing.

@@ -12,6 +12,7 @@ mod dist;
 mod fuzz;
 mod links;
 mod notices;
+mod platform;
 mod shell;
 mod simulator;
 mod site;
@@ -32,10 +33,12 @@ cargo xtask COMMAND
   test [--all | --nightly | --weekly] [--list | --resume] [STEP | GROUP]...
                         Run a tier of tests; normally called through ./scripts/test
   api                   Check that the libraries are compatible with the last release
-  targets               Type-check the client crates for macOS and Windows, and the server for macOS
+  targets               Build the clients for macOS and Windows and the server for macOS; run the tutorial in Wine
   contract              List each row of docs/contract with its tests
-  dist                  Build the server with fat LTO and profile-guided optimization, and print its path
-  notices DIR VERSION   Write the server's SBOM and third-party license texts into DIR
+  dist [--static amd64|arm64]
+                        Build the server with fat LTO and profile-guided optimization, and print its path
+  notices [--static amd64|arm64] DIR VERSION
+                        Write the server's SBOM and third-party license texts into DIR
   site                  Render the manual with mdBook, and print the site's directory
   parity [ARGS]         Replay the recorded scripts; ARGS go to cetera-parity (default: check the release build)
   crash --rounds N      Kill a server under load N times, and verify the recovered data

@@ -9,14 +9,19 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use self::components::Component;
+use crate::platform::Linux;
 use crate::shell::{self, Result, at};
 
-const USAGE: &str = "usage: cargo xtask notices DIRECTORY VERSION [DPKG-DIRECTORY]";
+const USAGE: &str = "usage: cargo xtask notices [--static ARCHITECTURE] DIRECTORY VERSION [DPKG-DIRECTORY]";
 
 /// Implements `cargo xtask notices`. With the package database of an image, the SBOM also lists the image's packages.
 pub(crate) fn command(args: &[String]) -> Result {
+    let (linux, args) = match args {
+        [option, architecture, rest @ ..] if option == "--static" => (Some(Linux::named(architecture)?), rest),
+        _ => (None, args),
+    };
     let ([dir, version] | [dir, version, _]) = args else { return Err(USAGE.to_owned()) };
-    let (dir, mut components) = (Path::new(dir), components::of_server()?);
+    let (dir, mut components) = (Path::new(dir), components::of_server(linux.as_ref())?);
     let write = |name: &str, text: &str| fs::write(dir.join(name), text).map_err(at(dir));
     write("THIRD-PARTY-LICENSES.txt", &licenses(&components))?;
     let rust = shell::sysroot()?.join("share/doc/rust/COPYRIGHT-library.html");
@@ -75,7 +80,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_component_is_listed_with_its_license() {
-        let components = components::of_server().expect("the components");
+        let components = components::of_server(None).expect("the components");
         let (bill, text) = (bill(&components, "9.9.9"), licenses(&components));
         assert_eq!(bill["metadata"]["component"]["name"], "cetera");
         for name in ["tokio", "bech32", "age", "aws-lc", "mimalloc", "zstd", "preact", "diff", "k8s.io/api"] {

@@ -14,7 +14,7 @@ use std::{fs, thread};
 use crate::shell::{self, Result, WORKSPACE, say};
 
 const PAGES: [&str; 2] = ["docs/getting-started/tutorial.md", "docs/getting-started/tutorial.zh-CN.md"];
-const PROGRAMS: [&str; 4] = ["lease", "watch", "op", "lock"];
+pub(crate) const PROGRAMS: [&str; 4] = ["lease", "watch", "op", "lock"];
 const README: &str = "README.md";
 const README_PROGRAM: &str = "crates/etcd/examples/readme.rs";
 
@@ -59,8 +59,12 @@ pub(crate) fn build() -> Result {
 
 /// Runs the Go and Rust programs on separate servers, and compares their output with the pages. Call [`build`] first.
 pub(crate) fn programs(server: &str) -> Result {
-    let target = shell::target_dir();
-    let (go, rust) = (target.join("tutorial-go"), target.join("debug/examples"));
+    compare(server, &shell::target_dir().join("debug/examples"))
+}
+
+/// Like [`programs`], with the Rust programs in this directory.
+pub(crate) fn compare(server: &str, rust: &Path) -> Result {
+    let (go, rust) = (shell::target_dir().join("tutorial-go"), rust.to_owned());
     fs::create_dir_all(&go).map_err(|error| format!("{}: {error}", go.display()))?;
     let module = shell::root().join("conformance/tutorial");
     shell::run(Command::new("go").current_dir(module).args(["build", "-o"]).arg(&go).arg("./..."))?;

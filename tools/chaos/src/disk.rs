@@ -79,6 +79,11 @@ impl Disk {
         Ok(Disk { dir: dir.to_owned(), _mounted: SmallDisk::mount(dir, bytes)? })
     }
 
+    /// Mounts a disk of `bytes` with this file system at `dir`.
+    pub fn format(dir: &Path, bytes: u64, file_system: &str) -> Result<Disk, String> {
+        Ok(Disk { dir: dir.to_owned(), _mounted: SmallDisk::format(dir, bytes, file_system)? })
+    }
+
     fn ballast(&self) -> PathBuf {
         self.dir.join("ballast")
     }

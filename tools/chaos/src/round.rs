@@ -52,6 +52,8 @@ pub struct Plan {
     pub faults: Vec<Kind>,
     /// Longest pause before a fault. If `None`, the seed picks it.
     pub gap: Option<Duration>,
+    /// The file system of the members' small disks.
+    pub file_system: Option<String>,
     /// Enables continuous backup, and names the program that restores the archive.
     pub backup: Option<PathBuf>,
 }
@@ -222,7 +224,7 @@ async fn set_up(
     sandbox: &Rc<Sandbox>,
     rng: &mut Rng,
 ) -> Result<(Rc<Harness>, Vec<Route>), String> {
-    let small_disk = sandbox.isolated && rng.chance(50);
+    let small_disk = sandbox.isolated && rng.chance(50) || plan.file_system.is_some();
     let drift_ppm = [0, 0, 1_000, 50_000, -50_000][rng.within(0, 5) as usize];
     let (mut proxies, mut routes) = (Vec::new(), Vec::new());
     for place in sandbox.places() {
@@ -257,7 +259,12 @@ async fn set_up(
             mixed::configure(&mut launch);
         }
         let stays_etcd = plan.mixed.as_ref().is_some_and(|mixed| n < mixed.etcd_members);
-        let disk = (small_disk && !stays_etcd).then(|| Disk::mount(&dir.join("disk"), SMALL_DISK_BYTES)).transpose()?;
+        let disk = (small_disk && !stays_etcd)
+            .then(|| match &plan.file_system {
+                Some(file_system) => Disk::format(&dir.join("disk"), SMALL_DISK_BYTES, file_system),
+                None => Disk::mount(&dir.join("disk"), SMALL_DISK_BYTES),
+            })
+            .transpose()?;
         if let Some(disk) = &disk {
             launch.data_dir = disk.dir.join("data");
         }

@@ -47,6 +47,8 @@ pub struct Options {
     pub backup: Option<PathBuf>,
     /// Makes it an error if some kind of fault cannot be injected on this machine.
     pub require_all_faults: bool,
+    /// The file system of the members' small disks. Without one, half of the rounds use a tmpfs.
+    pub file_system: Option<String>,
 }
 
 /// When a run stops. The current round always finishes.
@@ -142,6 +144,7 @@ async fn rounds(options: &Options, sandbox: &Rc<Sandbox>, dir: &Path, totals: &m
             seed: rng.next_u64(),
             faults: options.faults.clone(),
             gap: options.gap,
+            file_system: options.file_system.clone(),
             backup: options.backup.clone(),
         };
         let round = round::run_round(&plan, sandbox).await.map_err(|message| format!("round {number}: {message}"))?;

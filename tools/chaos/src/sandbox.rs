@@ -84,13 +84,25 @@ fn host(member: usize) -> String {
     format!("10.77.0.{}", 11 + member)
 }
 
-/// A mounted tmpfs.
+/// A mounted tmpfs or disk image.
 #[derive(Debug)]
 pub struct SmallDisk {
     path: std::ffi::CString,
 }
 
 impl SmallDisk {
+    /// Like [`SmallDisk::mount`], with a loop device that has a new file system of this kind.
+    pub fn format(dir: &Path, bytes: u64, file_system: &str) -> Result<SmallDisk, String> {
+        let image = dir.with_extension("image");
+        let created = std::fs::create_dir_all(dir).and_then(|()| File::create(&image)?.set_len(bytes));
+        created.map_err(|error| format!("{}: {error}", image.display()))?;
+        cetera_testbed::shell::run(Command::new(format!("mkfs.{file_system}")).arg("-q").arg(&image))?;
+        cetera_testbed::shell::run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(dir))?;
+        let disk = SmallDisk { path: c_path(dir)? };
+        std::fs::remove_file(&image).map_err(|error| format!("{}: {error}", image.display()))?;
+        Ok(disk)
+    }
+
     /// Creates `dir` and mounts a tmpfs of `bytes` there. The sandbox must be isolated.
     pub fn mount(dir: &Path, bytes: u64) -> Result<SmallDisk, String> {
         std::fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use crate::platform::{self, Linux};
 use crate::shell::{self, Result, at};
 
 #[derive(Default)]
@@ -31,9 +32,13 @@ const C_LIBRARIES: [(&str, &str, &str); 3] = [
 /// The crates that declare a native library, but contain none.
 const WRAPPERS: [&str; 1] = ["aws-lc-rs"];
 
-/// Returns the server, followed by its components.
-pub(super) fn of_server() -> Result<Vec<Component>> {
-    let mut components = crates()?;
+/// Returns the server, followed by its components. With `linux`, it is the static server for that architecture.
+pub(super) fn of_server(linux: Option<&Linux>) -> Result<Vec<Component>> {
+    let mut components = crates(&linux.map_or_else(platform::host, |linux| Ok(linux.target()))?)?;
+    if let Some(linux) = linux {
+        let texts = [read("/usr/share/doc/libc6/copyright")?, read("/usr/share/common-licenses/LGPL-2.1")?];
+        add(&mut components, 0, new("deb/debian", "glibc", &linux.glibc_version()?, "LGPL-2.1-or-later", texts));
+    }
     let rustc = shell::output(Command::new("rustc").arg("--version"))?;
     let version = rustc.split(' ').nth(1).unwrap_or_default();
     add(&mut components, 0, new("github", "rust-lang/rust", version, "MIT OR Apache-2.0", []));
@@ -84,14 +89,15 @@ fn add(components: &mut Vec<Component>, parent: usize, component: Component) {
     components.push(component);
 }
 
-/// Returns the crates of a default build for this machine, with their C libraries.
-fn crates() -> Result<Vec<Component>> {
+/// Returns the crates of a default build for a target, with their C libraries.
+fn crates(target: &str) -> Result<Vec<Component>> {
     let cargo = |args: &[&str]| {
         shell::output(Command::new(env!("CARGO")).current_dir(shell::root()).args(args).args(["--locked", "--quiet"]))
     };
     // Only `cargo tree` resolves the features of a single package, and only `cargo metadata` locates the sources.
-    let tree = cargo(&["tree", "--package=cetera", "--edges=normal", "--prefix=depth", "--format= {p}"])?;
-    let metadata = json(&cargo(&["metadata", "--format-version=1", "--filter-platform=host-tuple"])?)?;
+    let tree =
+        cargo(&["tree", "--package=cetera", "--edges=normal", "--prefix=depth", "--format= {p}", "--target", target])?;
+    let metadata = json(&cargo(&["metadata", "--format-version=1", "--filter-platform", target])?)?;
     let packages = metadata["packages"].as_array().into_iter().flatten();
     let packages: BTreeMap<_, _> = packages.map(|it| ((field(it, "name"), field(it, "version")), it)).collect();
 

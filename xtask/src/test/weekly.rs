@@ -4,8 +4,9 @@ use std::process::Command;
 
 use super::plan::Load::Alone;
 use super::plan::{Step, Tier};
+use crate::platform::Linux;
 use crate::shell::{self, Result, WORKSPACE, binary, conformance, say, script};
-use crate::{compat, console};
+use crate::{compat, console, targets};
 
 /// The oldest etcd that can share a cluster with Cetera.
 const OLD_ETCD: &str = "3.6.14";
@@ -22,6 +23,9 @@ const IMAGE_PACKAGES: [&str; 8] = [
     "/usr/lib/podman/netavark:netavark",
 ];
 
+const FILE_SYSTEM_PACKAGES: [&str; 4] =
+    ["ip:iproute2", "mkfs.btrfs:btrfs-progs", "mkfs.ext4:e2fsprogs", "mkfs.xfs:xfsprogs"];
+
 /// The ignored tests that need SeaweedFS. `--all` filters them out.
 pub(super) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypted_restores_from_s3_match_the_history"];
 
@@ -37,8 +41,14 @@ pub(super) const TIER: Tier = Tier {
         Step::new("apiserver", Alone, || shell::run(conformance("apiserver/run").arg(shell::server()?))),
         Step::new("console-schema", Alone, || with_packages(&["curl"], console_schema)),
         Step::new("site", Alone, || with_packages(&["chromium", "node:nodejs", "npm"], console::site)),
-        Step::new("package", Alone, || with_packages(&["debootstrap"], || as_root("tests/bare-root"))),
-        Step::new("release", Alone, || with_packages(&IMAGE_PACKAGES, || as_root("tests/release"))),
+        Step::new("package", Alone, || {
+            with_packages(&["debootstrap"], || as_root("tests/bare-root", &shell::server()?))
+        }),
+        Step::new("release", Alone, || with_packages(&IMAGE_PACKAGES, release)),
+        Step::new("file-systems", Alone, || with_packages(&FILE_SYSTEM_PACKAGES, file_systems)),
+        Step::new("arm64", Alone, || with_packages(&["qemu-aarch64:qemu-user"], arm64)),
+        Step::new("windows", Alone, targets::windows),
+        Step::new("macos", Alone, targets::macos),
         Step::new("dashboard", Alone, || with_packages(&["curl", "jq"], dashboard)),
         Step::new("kubelet", Alone, || shell::run(conformance("kubelet/chart").arg(shell::server()?))),
     ],
@@ -91,12 +101,45 @@ fn dashboard() -> Result {
     shell::run(conformance("programs/dashboard").arg(shell::server()?).env("PATH", path))
 }
 
-/// Runs a script that needs root on the release build.
-fn as_root(name: &str) -> Result {
+/// Builds a static server as the release files have it, but without the slow optimizations.
+fn static_server(architecture: &str) -> Result<String> {
+    let linux = Linux::named(architecture)?;
+    linux.install()?;
+    linux.build_static("release", &shell::target_dir().join("static"))
+}
+
+fn release() -> Result {
+    as_root("tests/release", &static_server(if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" })?)
+}
+
+fn arm64() -> Result {
+    super::rust::build(&WORKSPACE)?;
+    shell::run(script("tests/arm64").args([static_server("arm64")?, shell::server()?, binary("cetera-parity")]))
+}
+
+/// Kills members and fills their disks, on each of the usual file systems.
+fn file_systems() -> Result {
+    super::rust::build(&WORKSPACE)?;
+    for name in ["ext4", "xfs", "btrfs"] {
+        let _ = Command::new("modprobe").arg(name).output();
+        let known = std::fs::read_to_string("/proc/filesystems").map_err(|error| error.to_string())?;
+        if !known.split_whitespace().any(|known| known == name) {
+            return Err(format!("this kernel cannot mount {name}"));
+        }
+        for (members, faults) in [("1", "kill,kill during start,full disk"), ("3", "kill,kill all,full disk")] {
+            let run = ["--file-system", name, "--members", members, "--faults", faults, "--seconds=40", "--round=20"];
+            shell::tool("chaos", &run)?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs a script that needs root.
+fn as_root(name: &str, server: &str) -> Result {
     if !shell::is_root()? {
         return Err(format!("scripts/{name} uses chroot; run this step as root"));
     }
-    shell::run(script(name).arg(shell::server()?))
+    shell::run(script(name).arg(server))
 }
 
 fn ignored_tests(targets: &[&str]) -> Command {

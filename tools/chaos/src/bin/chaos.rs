@@ -25,6 +25,7 @@ fn options() -> Result<Options, String> {
             option::<PathBuf>("etcd", "Directory of etcd's binaries, for a mixed cluster").requires("etcd-members"),
             option::<usize>("etcd-members", "How many of the members run etcd").requires("etcd"),
             cli::dir_option(),
+            option::<String>("file-system", "Give each member a small disk with this file system; needs root"),
             option::<String>("faults", "Inject only these faults (comma-separated)"),
             Arg::new("backup")
                 .long("backup")
@@ -53,6 +54,7 @@ fn options() -> Result<Options, String> {
         dir: cli::dir(&args),
         faults: Kind::named(&names)?,
         gap: None,
+        file_system: args.get_one("file-system").cloned(),
         backup: args.get_flag("backup").then(|| cli::program(&args, "binary", "cetera")).transpose()?,
         require_all_faults: args.get_flag("all-faults"),
     })
