@@ -63,7 +63,8 @@ fn static_server(architecture: &str) -> Result<String> {
 fn trained(dir: &Path, linking: &[&str]) -> Result<String> {
     let server = dir.join("cetera");
     let merge = profdata()?;
-    let instrumented = build(&dir.join("counting"), &[&INSTRUMENT, linking].concat())?;
+    // Instrumentation keeps unused functions, and some of those do not link statically. The profile fits either build.
+    let instrumented = build(&target_dir().join("dist/counting"), &INSTRUMENT)?;
     if modified(&server) < modified(&instrumented) {
         let profile = dir.join("profile");
         train(&instrumented, &merge, &profile)?;
