@@ -237,6 +237,7 @@ impl Source for Member {
             migration: Arc::default(),
             downgrade_target: None,
             log_failed: false,
+            awaits_space: false,
             directory_loss: None,
             disk_stalled: false,
             db_bytes: 0,

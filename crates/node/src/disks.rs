@@ -22,6 +22,8 @@ pub(crate) struct Disks {
     slow: Arc<Vec<SlowDisk>>,
     /// Whether writes that grow the store are rejected for lack of space.
     pub(crate) is_full: bool,
+    /// See [`crate::Published::awaits_space`].
+    pub(crate) awaits_space: bool,
     /// Set once a restart would not find this member's files.
     pub(crate) loss: Option<Loss>,
     /// See [`crate::Published::disk_stalled`].

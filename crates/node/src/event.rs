@@ -180,6 +180,8 @@ pub enum Event {
     Archive(Box<ArchiveEvidence>),
     /// Like `Join`, with the reports of other voters, whose protection the applicant must also match.
     JoinBeside(Ticket, Box<Report>, Vec<Report>),
+    /// Precedes `LogFailed` if the cause is a full disk. The shell restarts the member once there is space.
+    LogAwaitsSpace,
 }
 
 /// The reason that the node did not complete a request. `E:` names the corresponding etcd error.

@@ -107,6 +107,8 @@ pub struct Published {
     pub downgrade_target: Option<Arc<str>>,
     /// Whether the write-ahead log has failed. Nothing is acknowledged until the member restarts, but reads continue.
     pub log_failed: bool,
+    /// Whether it failed on a full disk. The member restarts itself once there is space; an earlier restart may fail.
+    pub awaits_space: bool,
     /// Set, along with `log_failed`, once a restart would not find this member's files. This process may then hold the
     /// last copy of the data.
     pub directory_loss: Option<Loss>,
@@ -126,7 +128,7 @@ impl Published {
 
     /// Returns whether only a restart can make this member acknowledge writes again, and would lose nothing.
     pub fn needs_restart(&self) -> bool {
-        self.log_failed && self.directory_loss.is_none()
+        self.log_failed && !self.awaits_space && self.directory_loss.is_none()
     }
 
     /// Returns whether the applied state lists this member as a voter.

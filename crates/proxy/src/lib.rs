@@ -50,13 +50,18 @@ fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
     let args: Vec<String> = std::env::args_os().map(|arg| redact_value(&arg.to_string_lossy())).collect();
     say!(Info, "Running: ", "args" = args);
     cetera_net::open_files::raise().map_err(Exit::error)?;
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        builder.worker_threads(std::thread::available_parallelism().map_or(1, usize::from).min(WORKERS_MAX));
-    }
-    let runtime = builder.enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers()?).enable_all().build()?;
     supervision::start(&runtime)?;
     runtime.block_on(serving).map_err(Exit::error)
+}
+
+/// Returns the number of worker threads. Tokio would panic on a bad value of its variable.
+fn workers() -> Result<usize, Exit> {
+    match std::env::var("TOKIO_WORKER_THREADS").ok().filter(|text| !text.is_empty()) {
+        None => Ok(std::thread::available_parallelism().map_or(1, usize::from).min(WORKERS_MAX)),
+        Some(text) => (text.trim().parse().ok().filter(|workers| (1..=1_024).contains(workers)))
+            .ok_or_else(|| Exit::error(format!("TOKIO_WORKER_THREADS must be between 1 and 1024, but is {text:?}"))),
+    }
 }
 
 /// Reports readiness to systemd (`Type=notify`).

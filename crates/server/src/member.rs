@@ -307,7 +307,7 @@ impl Member {
             );
             return Ok(Some(Restart::Reopen));
         }
-        if self.running.threads.can_reopen_log() && self.running.handle.published().needs_restart() {
+        if self.running.threads.can_reopen_log() && self.running.handle.published().directory_loss.is_none() {
             log::info!("disk space is available; restarting this member");
             return Ok(Some(Restart::Reopen));
         }

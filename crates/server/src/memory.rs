@@ -62,6 +62,9 @@ pub(crate) fn monitor(node: NodeHandle, limit: MemoryLimit) -> std::io::Result<J
     let (limit, source) = resolve(limit);
     let shown = limit.map_or_else(|| "none".to_owned(), |bytes| Size(bytes).to_string());
     log::info!("configured the memory limit", "limit" = shown, "source" = source);
+    if limit.is_some() && anonymous_bytes().is_none() {
+        log::warning!("cannot measure this process's memory, so the limit covers only clients; mount /proc");
+    }
     budget.set_limit(limit);
     MEMORY.observe(Arc::clone(&budget));
     thread::Builder::new().name("cetera-memory".into()).spawn(move || run(&node, &budget))

@@ -103,6 +103,14 @@ fn a_member_whose_log_failed_on_a_full_disk_serves_reads_and_then_resumes() {
         cetera_testbed::wait::until("a write to fail", || ctl(&place.client, &["del", "missing"]).is_err());
         member.await_log("this member restarts itself once there is free space");
         until(&place.client, &["get", "before", "--consistency=s"], |printed| printed.contains("kept"));
+        // A restart would not help yet, so nothing asks for one.
+        let page =
+            |path| cetera_testbed::calls::http_get(place.client.trim_start_matches("http://"), path).expect("a page");
+        cetera_testbed::wait::until("the status to name the cause", || {
+            page("/cetera/status").contains("Free some space")
+        });
+        assert!(!page("/cetera/status").contains("electing"));
+        assert_eq!(page("/livez"), "ok\n");
 
         fs::write(&faults, format!("{fault} 0\n")).expect("a file");
         until(&place.client, &["put", "after", "value"], |_| true);

@@ -224,7 +224,10 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
     details.sort();
     let (up, total) = (voters.len() - details.len(), voters.len());
     details.extend(problems);
-    let summary = if up > total / 2 || total == 0 {
+    let is_impaired = |voter: &&&Listed| holders.clone().any(|it| it.member_id == voter.id && !it.problem.is_empty());
+    let summary = if up > total / 2 && 2 * voters.iter().filter(is_impaired).count() >= total {
+        "The cluster is not available: too many of its voting members need attention.".to_owned()
+    } else if up > total / 2 || total == 0 {
         details.push("If that lasts, check the network between the members, and their disks.".to_owned());
         "The cluster is not available: it is electing a leader.".to_owned()
     } else {

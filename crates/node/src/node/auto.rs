@@ -86,6 +86,10 @@ impl Node {
                 "Its data directory was deleted, moved or replaced, so it rejects writes. Unless other members have \
                  the data, run `etcdctl snapshot save` against it before you stop it.",
             ),
+            (
+                self.disks.awaits_space,
+                "Its disk is full, so it has stopped writing. Free some space; it then restarts itself.",
+            ),
             (self.mode == Mode::Failed, "Its write-ahead log has failed. Check its disk, and restart it."),
             (
                 self.standing == Standing::Reverted,

@@ -81,6 +81,7 @@ impl Node {
                 self.reply_to_changes(effects);
                 self.log_advanced(effects);
             }
+            Event::LogAwaitsSpace => self.disks.awaits_space = true,
             Event::LogFailed => self.halt(Mode::Failed, effects),
             Event::Dropped(history) => {
                 self.evidence.dropped_by = Some(history);

@@ -38,6 +38,7 @@ impl Node {
             divergences: self.divergences,
             confirmed_index: self.confirmed_index(),
             disputed: self.health.is_disputed(),
+            awaits_space: self.disks.awaits_space,
             directory_loss: self.disks.loss,
             disk_stalled: self.disks.is_stalled,
             ..published
@@ -118,6 +119,7 @@ pub(super) fn published_state(
             .filter(|downgrade| downgrade.enabled)
             .map(|downgrade| downgrade.target_version.as_str().into()),
         log_failed: mode == Mode::Failed,
+        awaits_space: false,
         directory_loss: None,
         disk_stalled: false,
         db_bytes: db_bytes(state),

@@ -85,6 +85,10 @@ impl MailBox for Inbox {
         }
     }
 
+    fn alert(&self) {
+        self.put(|_| {});
+    }
+
     fn subscribe_changes(&self, wanted: bool) {
         self.wants_changes.store(wanted, Ordering::Release);
     }

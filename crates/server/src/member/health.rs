@@ -39,6 +39,7 @@ fn problem(published: &Published) -> Option<&'static str> {
     let problems = [
         (published.directory_loss.is_some(), "The data directory is gone; save a snapshot before a restart"),
         (published.history.stop.is_some(), "This member's data is outdated; see the log"),
+        (published.awaits_space, "The disk is full; free some space"),
         (published.log_failed, "The write-ahead log has failed; restart this member"),
         (published.removed, "Removed from the cluster"),
         (published.fenced && published.migrating, "Fenced during the migration from etcd; see the log"),

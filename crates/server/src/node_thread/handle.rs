@@ -48,6 +48,8 @@ pub trait MailBox: Send + Sync {
     /// Subscribes to or unsubscribes from changes. A mailbox starts unsubscribed.
     fn subscribe_changes(&self, wanted: bool);
     fn wants_changes(&self) -> bool;
+    /// Has the thread look at the published state soon, although it has no mail.
+    fn alert(&self) {}
 }
 
 #[derive(Clone)]

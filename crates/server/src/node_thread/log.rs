@@ -201,6 +201,9 @@ impl Log {
             }
             let needs_space = matches!(event, Some(Event::LogFailed)) && writer.has_failed_for_space();
             drop(writer);
+            if needs_space {
+                node.send(Event::LogAwaitsSpace);
+            }
             if let Some(event) = event {
                 // This thread steps the node only if no more writes are waiting.
                 let is_idle = lock(&self.queue).is_empty();

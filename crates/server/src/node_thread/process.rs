@@ -131,7 +131,16 @@ impl Environment for Process {
         self.log.is_alone.store(published.is_alone, Ordering::Relaxed);
         METRICS.published(&published);
         notices::log_changes(&self.handle.published(), &published);
-        self.handle.publish(published)
+        let auth = Arc::as_ptr(&published.auth);
+        let previous = self.handle.publish(published);
+        // Watchers may have lost their permission.
+        if Arc::as_ptr(&previous.auth) != auth {
+            self.mailboxes
+                .iter()
+                .filter(|(_, mailbox)| mailbox.wants_changes())
+                .for_each(|(_, mailbox)| mailbox.alert());
+        }
+        previous
     }
 
     fn changed(&mut self, batch: Arc<EventBatch>) {

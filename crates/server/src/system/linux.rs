@@ -8,8 +8,12 @@ pub(crate) fn anonymous_bytes() -> Option<usize> {
 }
 
 fn anonymous_bytes_in(read: impl Fn(&str) -> Option<String>) -> Option<usize> {
-    // gVisor and kernels before 4.5 have the figure only for each mapping.
-    total(&read("/proc/self/status")?, "RssAnon:").or_else(|| total(&read("/proc/self/smaps")?, "Anonymous:"))
+    total(&read("/proc/self/status")?, "RssAnon:").or_else(|| {
+        // gVisor and kernels before 4.5 have only upper bounds. gVisor rounds each mapping's figure up to 2 MiB, but
+        // its total is exact, and covers only the sandbox.
+        let bounds = [("/proc/self/smaps", "Anonymous:"), ("/proc/meminfo", "AnonPages:")];
+        bounds.into_iter().filter_map(|(path, label)| total(&read(path)?, label)).min()
+    })
 }
 
 /// Returns the size of the machine's memory.
@@ -33,6 +37,10 @@ mod tests {
         for status in ["VmRSS:\t1000 kB\nRssAnon:\t100 kB\nRssFile:\t900 kB\n", "VmRSS:\t1000 kB\n"] {
             let read = |path: &str| Some(if path.ends_with("status") { status } else { smaps }.to_owned());
             assert_eq!(anonymous_bytes_in(read), Some(100 << 10));
+        }
+        for (sandbox, expected) in [(60, 60), (5_000, 100)] {
+            let read = |_: &str| Some(format!("{smaps}AnonPages: {sandbox} kB\n"));
+            assert_eq!(anonymous_bytes_in(read), Some(expected << 10));
         }
         assert_eq!(anonymous_bytes_in(|_| Some(String::new())), None);
         assert!(anonymous_bytes() > Some(0) && anonymous_bytes() < installed_bytes());
