@@ -12,6 +12,10 @@ const CLIENTS: [&str; 3] = ["-pcetera-etcd", "-pcetera-client", "-pcetera-compat
 const MACOS: &str = "aarch64-apple-darwin";
 const WINDOWS: &str = "x86_64-pc-windows-gnu";
 
+/// Rust's standard library imports this function from a library that Windows 10 has, but Debian's Wine 8 lacks.
+const PROCESS_PRNG: &str = "#include <windows.h>\n#include <ntsecapi.h>\n\
+    __declspec(dllexport) BOOL WINAPI ProcessPrng(BYTE *data, SIZE_T size) { return RtlGenRandom(data, size); }\n";
+
 /// Implements `cargo xtask targets`.
 pub(crate) fn check() -> Result {
     macos().and(windows())
@@ -40,6 +44,11 @@ pub(crate) fn windows() -> Result {
     shell::run(&mut build("build", WINDOWS))?;
     let (built, prefix) = (shell::target_dir().join(WINDOWS).join("debug/examples"), shell::target_dir().join("wine"));
     shell::run(Command::new("wineboot").arg("--init").env("WINEPREFIX", &prefix).env("WINEDEBUG", "-all"))?;
+    let source = built.join("bcryptprimitives.c");
+    fs::write(&source, PROCESS_PRNG).map_err(at(&source))?;
+    shell::run(
+        Command::new("x86_64-w64-mingw32-gcc").arg(&source).args(["-shared", "-o"]).arg(source.with_extension("dll")),
+    )?;
     for launcher in tutorial::PROGRAMS.map(|program| built.join(program)) {
         let text = "#!/bin/sh\nWINEDEBUG=-all WINEPREFIX=${0%/*/*/*/*}/wine exec wine \"$0.exe\" \"$@\"\n";
         let written = fs::write(&launcher, text);
