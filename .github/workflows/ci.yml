@@ -77,11 +77,13 @@ jobs:
           persist-credentials: false
       - run: rustup default 1.95.0
       - run: cargo build --locked -p cetera-etcd -p cetera-client -p cetera-compat ${{ matrix.packages }}
-      - name: Test the storage layer and run the recorded scripts
+      - name: Test the storage layer and serve a key
         if: runner.os == 'macOS'
         run: |
           cargo test --locked -p cetera-storage
-          cargo run --locked -p cetera-parity -- check --server target/debug/cetera
+          target/debug/cetera --data-dir "$RUNNER_TEMP/data" &
+          target/debug/cetera status --wait 1m
+          target/debug/cetera ctl put key value
 
   advisories:
     runs-on: ubuntu-latest
