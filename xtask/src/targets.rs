@@ -1,6 +1,7 @@
 //! Builds the public crates for macOS and Windows, and runs the tutorial's programs under Wine.
 
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
@@ -12,6 +13,31 @@ const CLIENTS: [&str; 3] = ["-pcetera-etcd", "-pcetera-client", "-pcetera-compat
 const MACOS: &str = "aarch64-apple-darwin";
 const WINDOWS: &str = "x86_64-pc-windows-gnu";
 
+/// The symbols of Apple's frameworks that the programs use, all for certificate verification.
+const FRAMEWORKS: [(&str, &str); 2] = [
+    (
+        "CoreFoundation",
+        "CFArrayCreate CFArrayGetCount CFArrayGetValueAtIndex CFDataCreate CFDataGetBytePtr CFDataGetLength \
+         CFDateCreate CFDictionaryGetValueIfPresent CFEqual CFErrorCopyDescription CFErrorGetCode CFNumberGetValue \
+         CFRelease CFRetain CFStringCreateWithBytes CFStringCreateWithBytesNoCopy CFStringGetBytes \
+         CFStringGetCStringPtr CFStringGetLength kCFAbsoluteTimeIntervalSince1970 kCFAllocatorDefault \
+         kCFAllocatorNull kCFTypeArrayCallBacks",
+    ),
+    (
+        "Security",
+        "SecCertificateCopyData SecCertificateCopySubjectSummary SecCertificateCreateWithData \
+         SecCopyErrorMessageString SecPolicyCreateSSL SecTrustCreateWithCertificates SecTrustEvaluateWithError \
+         SecTrustSetAnchorCertificates SecTrustSetAnchorCertificatesOnly SecTrustSetOCSPResponse \
+         SecTrustSetVerifyDate SecTrustSettingsCopyCertificates SecTrustSettingsCopyTrustSettings",
+    ),
+];
+
+/// The declarations that mimalloc needs and Zig lacks.
+const HEADERS: [(&str, &str); 2] = [
+    ("CommonCryptoError.h", "#define kCCSuccess 0\n"),
+    ("CommonRandom.h", "int CCRandomGenerateBytes(void *, unsigned long);\n"),
+];
+
 /// Rust's standard library imports this function from a library that Windows 10 has, but Debian's Wine 8 lacks.
 const PROCESS_PRNG: &str = "#include <windows.h>\n#include <ntsecapi.h>\n\
     __declspec(dllexport) BOOL WINAPI ProcessPrng(BYTE *data, SIZE_T size) { return RtlGenRandom(data, size); }\n";
@@ -21,7 +47,7 @@ pub(crate) fn check() -> Result {
     macos().and(windows())
 }
 
-/// Links the server and the tutorial's programs with Zig, which needs no SDK. Nothing is run.
+/// Links the server and the tutorial's programs without Apple's SDK. Nothing is run.
 pub(crate) fn macos() -> Result {
     add_target(MACOS)?;
     let tools = shell::cache_dir()?.join("zig");
@@ -31,9 +57,41 @@ pub(crate) fn macos() -> Result {
     }
     let packages = ["install", "--quiet", "ziglang==0.14.1", "cargo-zigbuild==0.24.1"];
     shell::run(Command::new(tools.join("bin/pip")).args(packages))?;
-    let mut cargo = build("zigbuild", MACOS);
+    let (mut cargo, sdk) = (build("zigbuild", MACOS), macos_stubs(&tools)?.display().to_string());
+    // Zig compiles the C code, but its linker crashes on these programs.
+    let flags = ["-Clinker=rust-lld", "-Clinker-flavor=ld64.lld", &format!("-L{sdk}"), &format!("-Lframework={sdk}")];
+    cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).env("CPATH", sdk);
     cargo.env("PATH", format!("{}/bin:{}", tools.display(), env::var("PATH").unwrap_or_default()));
     shell::run(cargo.args(["-pcetera", "-pcetera-testing", "--bin=cetera"]))
+}
+
+/// Writes the headers and the lists of symbols that replace the SDK, and returns their directory.
+fn macos_stubs(tools: &Path) -> Result<PathBuf> {
+    let sdk = shell::target_dir().join("macos-sdk");
+    let write = |name: String, text: &str| {
+        let path = sdk.join(name);
+        path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, text)).map_err(at(&path))
+    };
+    for (name, text) in HEADERS {
+        write(format!("CommonCrypto/{name}"), text)?;
+    }
+    for (name, symbols) in FRAMEWORKS {
+        let (library, symbols) = (format!("{name}.framework/{name}"), symbols.replace(' ', ", _"));
+        let text = format!(
+            "--- !tapi-tbd\ntbd-version: 4\ntargets: [ arm64-macos ]\n\
+             install-name: /System/Library/Frameworks/{library}\n\
+             exports:\n  - targets: [ arm64-macos ]\n    symbols: [ _{symbols} ]\n...\n"
+        );
+        write(format!("{library}.tbd"), &text)?;
+    }
+    let mut locate = Command::new(tools.join("bin/python3"));
+    let zig = shell::output(locate.args(["-c", "import ziglang; print(ziglang.__path__[0], end='')"]))?;
+    let system = Path::new(&zig).join("lib/libc/darwin/libSystem.tbd");
+    let text = fs::read_to_string(&system).map_err(at(&system))?;
+    for name in ["System", "c", "m", "iconv"] {
+        write(format!("lib{name}.tbd"), &text)?;
+    }
+    Ok(sdk)
 }
 
 /// Builds the clients with MinGW, and runs the tutorial's programs against a server on this machine.
