@@ -63,7 +63,7 @@ impl<'a> Names<'a> {
 
     fn tokens(&mut self, tokens: TokenStream, file: &Path, module: &[String]) -> Result {
         let tokens: Vec<TokenTree> = tokens.into_iter().collect();
-        let mut at = 0;
+        let (mut at, mut paths) = (0, Vec::new());
         while let [first, rest @ ..] = &tokens[at..] {
             let behind = at.checked_sub(1).is_some_and(|before| is(&tokens[before], ':'));
             at += 1;
@@ -71,9 +71,11 @@ impl<'a> Names<'a> {
                 (_, [TokenTree::Group(attribute), ..]) if is(first, '#') && is_for_tests(&attribute.stream()) => {
                     at += item(rest);
                 }
+                (_, [TokenTree::Group(attribute), ..]) if is(first, '#') => paths.extend(path_of(&attribute.stream())),
                 (TokenTree::Ident(word), [TokenTree::Ident(name), body, ..]) if word == "mod" => {
                     at += 2;
-                    self.module(body, file, &[module, &[name.to_string()]].concat())?;
+                    let module = [module, &[name.to_string()]].concat();
+                    self.module(body, file, &module, &std::mem::take(&mut paths))?;
                 }
                 (TokenTree::Ident(word), _) if word == "use" && module.is_empty() => {
                     let end = item(rest);
@@ -90,12 +92,16 @@ impl<'a> Names<'a> {
         Ok(())
     }
 
-    fn module(&mut self, body: &TokenTree, file: &Path, module: &[String]) -> Result {
+    /// Scans a module. `paths` are the files that its `path` attributes name, one for each platform.
+    fn module(&mut self, body: &TokenTree, file: &Path, module: &[String], paths: &[String]) -> Result {
         if let [top] = module {
             self.tops.insert(top.clone());
         }
         if let TokenTree::Group(group) = body {
             return self.tokens(group.stream(), file, module);
+        }
+        if !paths.is_empty() {
+            return paths.iter().try_for_each(|path| self.file(&file.with_file_name(path), module));
         }
         self.file(&self.dir.join(module.join("/")).with_extension("rs"), module)
     }
@@ -186,6 +192,12 @@ fn is_for_tests(attribute: &TokenStream) -> bool {
     text == "cfg(test)" || text.starts_with("cfg(all(test,")
 }
 
+/// Returns the file that a conditional `path` attribute names.
+fn path_of(attribute: &TokenStream) -> Option<String> {
+    let text = attribute.to_string().replace(' ', "");
+    Some(text.strip_prefix("cfg_attr(")?.split_once(",path=\"")?.1.split_once('"')?.0.to_owned())
+}
+
 /// Counts the tokens in an item, which ends at a semicolon or at braces other than a `use` list.
 fn item(tokens: &[TokenTree]) -> usize {
     let braces = |token: &TokenTree| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace);
@@ -218,6 +230,13 @@ mod tests {
         ];
         let lines = ["one.rs:3: one uses two", "three.rs:1: three uses one", "two/deep.rs:2: two uses three"];
         assert_eq!(closing(&files), lines);
+    }
+
+    #[test]
+    fn the_file_of_each_platform_is_scanned() {
+        let root = r#"mod one; #[cfg_attr(unix, path = "a.rs")] #[cfg_attr(windows, path = "b.rs")] mod two;"#;
+        let files = [("lib.rs", root), ("one.rs", "use crate::two;"), ("a.rs", ""), ("b.rs", "use crate::one;")];
+        assert_eq!(closing(&files), ["one.rs:1: one uses two", "b.rs:1: two uses one"]);
     }
 
     #[test]

@@ -43,6 +43,8 @@ const SNAPSHOT_JOBS: u64 = 3;
 const FOLLOW_UP_JOBS: u64 = 16;
 /// Events in flight reach their watchers within this time.
 const DRAIN_US: u64 = 1_500_000;
+/// The time that watchers may take to catch up.
+const CATCH_UP_US: u64 = 10 * SETTLE_US;
 /// The archive advances within this time after its store heals, including the archiver's backoff.
 pub(crate) const ARCHIVE_US: u64 = 120_000_000;
 /// A run that exceeds this duration has failed.
@@ -265,7 +267,7 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
 /// Runs until the members have settled and watchers have received every event, and returns the revision, or `None` on
 /// timeout. It loops because a lease may expire while events are in flight.
 fn settle(world: &mut World, at_most_us: u64) -> Option<i64> {
-    let ends_us = world.core.now_us + at_most_us;
+    let mut ends_us = world.core.now_us + at_most_us;
     let mut drained = None;
     while until(world, ends_us.saturating_sub(world.core.now_us), World::is_settled) {
         let revision =
@@ -274,8 +276,13 @@ fn settle(world: &mut World, at_most_us: u64) -> Option<i64> {
             return drained;
         }
         drained = revision;
-        // With a small send budget, watchers that resume far behind need many round trips.
-        until(world, SETTLE_US, |world| !world.hosts.iter().any(|host| host.is_sending()));
+        // With a small send budget, watchers that resume far behind need many round trips, or many loads if the
+        // disk never reports a page as cached.
+        let began_us = world.core.now_us;
+        let is_busy = |world: &World| world.hosts.iter().any(|host| host.is_sending() || host.jobs_waiting() > 0);
+        if until(world, CATCH_UP_US, |world| !is_busy(world)) {
+            ends_us += world.core.now_us - began_us;
+        }
         until(world, DRAIN_US, |_| false);
     }
     None
