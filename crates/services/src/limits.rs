@@ -74,7 +74,6 @@ const _: () = {
     assert!(REQUESTS_BYTES_MAX > cetera_node::limits::WAITING_BYTES_MAX);
     assert!(ALLOWANCE_BYTES_MIN <= RESPONSES_BYTES_MAX && CLIENT_PARTS_BYTES_MAX <= ALLOWANCE_BYTES_MIN);
     assert!(PART_BYTES_MIN <= LOW_PART_BYTES_MAX && LOW_PART_BYTES_MAX <= CONNECTION_BYTES_MIN);
-    assert!(crate::transport::STREAM_BUDGET_BYTES < LOW_WATCH_OUTPUT_BYTES_MAX);
     assert!(LOW_WATCH_OUTPUT_BYTES_MAX < STREAM_OUTPUT_BYTES_MAX);
     // The services fail the stalled calls before the frontend closes their whole connection.
     assert!(RESPONSE_STALL_MS < LOW_PARTS_STALL_MS && THROTTLE_MS < LOW_CONNECTION_STALL_MS);

@@ -169,6 +169,7 @@ pub struct Status {
 /// Backpressure threshold. When an RPC's unsent output exceeds it, the services stop producing for that RPC until
 /// [`Inbound::Drained`].
 pub const STREAM_BUDGET_BYTES: usize = 1 << 20;
+const _: () = assert!(STREAM_BUDGET_BYTES < crate::limits::LOW_WATCH_OUTPUT_BYTES_MAX);
 
 /// The frontend index for RPCs that this process makes for itself.
 pub const INTERNAL_FRONTEND: u16 = u16::MAX;
