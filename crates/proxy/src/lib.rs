@@ -59,8 +59,8 @@ fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
 fn workers() -> Result<usize, Exit> {
     match std::env::var("TOKIO_WORKER_THREADS").ok().filter(|text| !text.is_empty()) {
         None => Ok(std::thread::available_parallelism().map_or(1, usize::from).min(WORKERS_MAX)),
-        Some(text) => (text.trim().parse().ok().filter(|workers| (1..=1_024).contains(workers)))
-            .ok_or_else(|| Exit::error(format!("TOKIO_WORKER_THREADS must be between 1 and 1024, but is {text:?}"))),
+        Some(text) => (text.trim().parse().ok().filter(|workers| *workers > 0))
+            .ok_or_else(|| Exit::error(format!("TOKIO_WORKER_THREADS must be a positive number, but is {text:?}"))),
     }
 }
 
