@@ -58,7 +58,7 @@ cargo xtask COMMAND
   sim --runbooks        Simulate restores, replacements and operator mistakes (--seed, --count, --trace)
   soak --minutes M      Simulate clusters of 1, 3 and 5 members; results go to target/sim-evidence.jsonl
   bench --sustained|--single|--cluster|--large-values|--slow-disk|--sites|--kubernetes|--apiserver|--footprint
-        |--everyday|--scale|--overload|--backup|--store [--smoke] [--peer PATH] [--previous PATH]
+        |--everyday|--scale|--overload|--backup|--store|--capacity [--smoke] [--peer PATH] [--previous PATH]
                         Run a benchmark; --help lists its options
   upstream [common|e2e|robustness] [--server PATH] [--ci] [--jobs N] [TEST]...
                         Run etcd's own test suites against the release build, or the subset for CI

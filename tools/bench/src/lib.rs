@@ -5,6 +5,7 @@
 
 pub mod apiserver;
 pub mod backup;
+pub mod capacity;
 pub mod cluster;
 pub mod everyday;
 mod fairness;

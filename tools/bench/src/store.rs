@@ -2,7 +2,7 @@
 //!
 //! Each value encodes its key and write count, so every read is also verified.
 
-mod model;
+pub(crate) mod model;
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -197,12 +197,12 @@ async fn write_each(address: &str, model: &SharedModel, keys: Range<u64>, step: 
     Ok(operations::fill(address, Writes::new(model, Keys::Each(keys.step_by(step)), IN_FLIGHT)).await?.rate())
 }
 
-async fn compact_all(address: &str, is_physical: bool) -> Result<(), String> {
+pub(crate) async fn compact_all(address: &str, is_physical: bool) -> Result<(), String> {
     rpc::compact(address, rpc::read(address).await?, is_physical).await
 }
 
 /// Returns whether the page cache was dropped, which requires root.
-fn drop_page_cache() -> bool {
+pub(crate) fn drop_page_cache() -> bool {
     // Dirty pages cannot be dropped.
     // SAFETY: `sync` has no arguments and cannot fail.
     unsafe { libc::sync() };

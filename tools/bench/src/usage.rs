@@ -15,6 +15,8 @@ pub(crate) struct Usage {
     pub(crate) anonymous_bytes: u64,
     /// The bytes that the process has caused to be written to storage (`write_bytes`).
     pub(crate) written_bytes: u64,
+    /// The bytes that it has read from storage (`read_bytes`).
+    pub(crate) read_bytes: u64,
 }
 
 impl Usage {
@@ -25,6 +27,7 @@ impl Usage {
             resident_bytes: field(pid, "status", "VmRSS")? * 1024,
             anonymous_bytes: server.anonymous_bytes(),
             written_bytes: field(pid, "io", "write_bytes")?,
+            read_bytes: field(pid, "io", "read_bytes")?,
         })
     }
 

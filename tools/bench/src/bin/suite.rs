@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use cetera_bench::apiserver::ApiServer;
 use cetera_bench::backup::Backup;
+use cetera_bench::capacity::Capacity;
 use cetera_bench::cluster::Cluster;
 use cetera_bench::everyday::Everyday;
 use cetera_bench::footprint::Footprint;
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
         entry::<Overload>(),
         entry::<Backup>(),
         entry::<Store>(),
+        entry::<Capacity>(),
     ];
     let commands = benchmarks.iter().map(|entry| entry.command.clone());
     let args = cli::parse(Command::new("suite").subcommand_required(true).subcommands(commands));

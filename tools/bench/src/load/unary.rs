@@ -14,7 +14,7 @@ use super::pace::Pace;
 use super::requests::Requests;
 
 /// Limits the requests in flight on a paced connection. Further requests wait, and the wait counts as latency.
-const PACED_IN_FLIGHT: usize = 1_000;
+pub(crate) const PACED_IN_FLIGHT: usize = 1_000;
 
 /// The state that the connections of one load share.
 #[derive(Debug, Default)]

@@ -4,12 +4,13 @@ use std::cell::RefCell;
 use std::iter::StepBy;
 use std::ops::Range;
 use std::rc::Rc;
+use std::sync::LazyLock;
 
 use crate::load::requests::{KeyNames, Requests};
 use crate::load::wire;
 use crate::rng::Rng;
 
-pub(super) const VALUE_BYTES: usize = 1024;
+pub(crate) const VALUE_BYTES: usize = 1024;
 /// The keys in one page of a scan.
 const PAGE: u64 = 500;
 /// Limits the search for a random key that has no write in flight.
@@ -17,18 +18,29 @@ const TRIES: usize = 1_000;
 
 const NAMES: KeyNames = KeyNames::SIXTEEN;
 
+/// Random bytes from which values are cut, because generating large ones would slow down the load.
+static NOISE: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let mut rng = Rng::new(1);
+    (0..1 << 20).flat_map(|_| rng.next_u64().to_le_bytes()).collect()
+});
+
 /// The last acknowledged and the last sent write of each key. A key has at most one write in flight.
 #[derive(Debug)]
-pub(super) struct Model {
+pub(crate) struct Model {
     acknowledged: Vec<u32>,
     sent: Vec<u32>,
+    value_bytes: usize,
 }
 
-pub(super) type SharedModel = Rc<RefCell<Model>>;
+pub(crate) type SharedModel = Rc<RefCell<Model>>;
 
 impl Model {
-    pub(super) fn shared(keys: u64) -> SharedModel {
-        Rc::new(RefCell::new(Model { acknowledged: vec![0; keys as usize], sent: vec![0; keys as usize] }))
+    pub(crate) fn shared(keys: u64) -> SharedModel {
+        Model::with_values(keys, VALUE_BYTES)
+    }
+
+    pub(crate) fn with_values(keys: u64, value_bytes: usize) -> SharedModel {
+        Rc::new(RefCell::new(Model { acknowledged: vec![0; keys as usize], sent: vec![0; keys as usize], value_bytes }))
     }
 
     fn is_idle(&self, key: u64) -> bool {
@@ -42,7 +54,7 @@ impl Model {
 
     /// Verifies a value that was read with no writes in flight. That write then counts as acknowledged.
     fn settle(&mut self, key: u64, value: &[u8]) -> Result<(), String> {
-        let write = check_value(key, value)?;
+        let write = check_value(key, value, self.value_bytes)?;
         let n = key as usize;
         if write != self.acknowledged[n] && write != self.sent[n] {
             let (acknowledged, sent) = (self.acknowledged[n], self.sent[n]);
@@ -54,27 +66,25 @@ impl Model {
 }
 
 /// Returns the value of a key's nth write.
-fn value(key: u64, write: u32) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(VALUE_BYTES + 8);
-    bytes.extend_from_slice(&key.to_le_bytes());
-    bytes.extend_from_slice(&u64::from(write).to_le_bytes());
-    let mut rng = Rng::new(key << 24 ^ u64::from(write));
-    while bytes.len() < VALUE_BYTES {
-        bytes.extend_from_slice(&rng.next_u64().to_le_bytes());
-    }
-    bytes
+fn value(key: u64, write: u32, len: usize) -> Vec<u8> {
+    let start = Rng::new(key << 24 ^ u64::from(write)).below((NOISE.len() - len) as u64) as usize;
+    [&key.to_le_bytes(), &u64::from(write).to_le_bytes(), &NOISE[start + 16..start + len]].concat()
 }
 
 /// Verifies a value and returns its write number.
-fn check_value(key: u64, bytes: &[u8]) -> Result<u32, String> {
+fn check_value(key: u64, bytes: &[u8], len: usize) -> Result<u32, String> {
     let write = bytes.get(8..16).and_then(|bytes| bytes.first_chunk()).map_or(0, |bytes| u64::from_le_bytes(*bytes));
     let write = u32::try_from(write).unwrap_or(u32::MAX);
-    if value(key, write) == bytes { Ok(write) } else { Err(format!("key {key} has a value that was never written")) }
+    if value(key, write, len) == bytes {
+        Ok(write)
+    } else {
+        Err(format!("key {key} has a value that was never written"))
+    }
 }
 
 /// Writes keys and records the writes in the model.
 #[derive(Debug)]
-pub(super) struct Writes {
+pub(crate) struct Writes {
     model: SharedModel,
     keys: Keys,
     in_flight: Vec<(u64, u32)>,
@@ -82,7 +92,7 @@ pub(super) struct Writes {
 
 /// Selects the keys to write.
 #[derive(Debug)]
-pub(super) enum Keys {
+pub(crate) enum Keys {
     /// Each of these keys once, in order.
     Each(StepBy<Range<u64>>),
     /// Random keys below this number, forever.
@@ -90,7 +100,7 @@ pub(super) enum Keys {
 }
 
 impl Writes {
-    pub(super) fn new(model: &SharedModel, keys: Keys, in_flight: usize) -> Writes {
+    pub(crate) fn new(model: &SharedModel, keys: Keys, in_flight: usize) -> Writes {
         Writes { model: Rc::clone(model), keys, in_flight: vec![(0, 0); in_flight] }
     }
 }
@@ -107,7 +117,7 @@ impl Requests for Writes {
         };
         let write = model.send(key);
         self.in_flight[slot] = (key, write);
-        wire::put(body, &NAMES.name(key), &value(key, write));
+        wire::put(body, &NAMES.name(key), &value(key, write, model.value_bytes));
         Some(wire::PUT)
     }
 
@@ -118,20 +128,20 @@ impl Requests for Writes {
     }
 
     fn largest(&self) -> usize {
-        VALUE_BYTES + 64
+        self.model.borrow().value_bytes + 64
     }
 }
 
 /// Reads and verifies random keys, which must all exist.
 #[derive(Debug)]
-pub(super) struct RandomReads {
+pub(crate) struct RandomReads {
     keys: u64,
     rng: Rng,
     in_flight: Vec<u64>,
 }
 
 impl RandomReads {
-    pub(super) fn new(keys: u64, in_flight: usize) -> RandomReads {
+    pub(crate) fn new(keys: u64, in_flight: usize) -> RandomReads {
         RandomReads { keys, rng: Rng::new(keys), in_flight: vec![0; in_flight] }
     }
 }
@@ -146,7 +156,7 @@ impl Requests for RandomReads {
 
     fn on_response(&mut self, slot: usize, _bytes: usize, message: &[u8]) -> Result<(), String> {
         let kv = wire::message(message, 2).ok_or_else(|| format!("key {} is missing", self.in_flight[slot]))?;
-        check_value(self.in_flight[slot], wire::message(kv, 5).unwrap_or_default()).map(drop)
+        check_value(self.in_flight[slot], wire::message(kv, 5).unwrap_or_default(), VALUE_BYTES).map(drop)
     }
 
     fn needs_responses(&self) -> bool {
@@ -160,7 +170,7 @@ impl Requests for RandomReads {
 
 /// Reads all keys page by page, and verifies them against the model. No writes may run meanwhile.
 #[derive(Debug)]
-pub(super) struct Scan {
+pub(crate) struct Scan {
     model: SharedModel,
     pages: StepBy<Range<u64>>,
     keys: u64,
@@ -168,7 +178,7 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    pub(super) fn new(model: &SharedModel, keys: u64, in_flight: usize) -> Scan {
+    pub(crate) fn new(model: &SharedModel, keys: u64, in_flight: usize) -> Scan {
         let pages = (0..keys).step_by(PAGE as usize);
         Scan { model: Rc::clone(model), pages, keys, in_flight: vec![0; in_flight] }
     }
@@ -215,14 +225,14 @@ mod tests {
 
     #[test]
     fn a_value_belongs_to_one_key_and_write() {
-        let bytes = value(7, 3);
+        let bytes = value(7, 3, VALUE_BYTES);
         assert_eq!(bytes.len(), VALUE_BYTES);
-        assert_eq!(check_value(7, &bytes), Ok(3));
-        assert!(check_value(8, &bytes).is_err());
+        assert_eq!(check_value(7, &bytes, VALUE_BYTES), Ok(3));
+        assert!(check_value(8, &bytes, VALUE_BYTES).is_err());
         let mut damaged = bytes;
         damaged[1000] ^= 1;
-        assert!(check_value(7, &damaged).is_err());
-        assert!(check_value(7, b"").is_err());
+        assert!(check_value(7, &damaged, VALUE_BYTES).is_err());
+        assert!(check_value(7, b"", VALUE_BYTES).is_err());
     }
 
     #[test]
@@ -237,7 +247,7 @@ mod tests {
             for &(key, write) in values {
                 let mut kv = Vec::new();
                 wire::bytes(&mut kv, 1, &NAMES.name(key));
-                wire::bytes(&mut kv, 5, &value(key, write));
+                wire::bytes(&mut kv, 5, &value(key, write, VALUE_BYTES));
                 wire::bytes(&mut message, 2, &kv);
             }
             message

@@ -116,7 +116,7 @@ impl Member {
         self.peak.take().max(self.memory())
     }
 
-    fn check_running(&self) -> Result<(), String> {
+    pub(crate) fn check_running(&self) -> Result<(), String> {
         let Some(status) = self.server.borrow_mut().as_mut().and_then(Server::ended) else { return Ok(()) };
         Err(format!("{} exited: {status}\n{}", self.launch.place.name, self.launch.last_lines()))
     }
