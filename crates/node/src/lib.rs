@@ -18,6 +18,7 @@ mod busy;
 mod checkpoint_sink;
 mod checkpoints;
 mod clock;
+mod commit_timer;
 mod compaction;
 mod contacts;
 mod disk_space;

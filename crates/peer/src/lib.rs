@@ -78,8 +78,8 @@ use crate::inquiry::Inquiry;
 const OUTBOX_MESSAGES_MAX: usize = 1 << 16;
 /// The largest batch that the posting thread writes directly.
 const WRITTEN_HERE_MAX: usize = 16;
-/// The most entry bytes in a directly written message.
-const WRITTEN_HERE_BYTES_MAX: usize = 4 << 10;
+/// The most entry bytes in that batch. Copying more into the sockets takes longer than waking the peer thread.
+const WRITTEN_HERE_BYTES_MAX: usize = 96 << 10;
 /// These threads run HTTP handlers, DNS lookups, snapshot file I/O and snapshot verification.
 const BLOCKING_THREADS_MAX: usize = 16;
 /// How long shutdown waits for the queues to drain.
@@ -158,8 +158,7 @@ impl Outbox {
     /// Writes small messages directly if nothing is queued ahead of them, because waking the peer thread costs more
     /// than the write. Leaves the rest in `messages`.
     fn write(&mut self, messages: &mut Vec<PeerMessage>) {
-        if messages.len() > WRITTEN_HERE_MAX
-            || messages.iter().any(|message| entry_bytes(message) > WRITTEN_HERE_BYTES_MAX)
+        if messages.len() > WRITTEN_HERE_MAX || messages.iter().map(entry_bytes).sum::<usize>() > WRITTEN_HERE_BYTES_MAX
         {
             return;
         }

@@ -291,6 +291,7 @@ impl Group {
                 return;
             }
             self.commit_from_vote_rejection(&message);
+            let is_notice = self.is_commit_notice(&message);
             self.skip_committed(&mut message);
             self.end_probe(&message);
             if message.msg_type == eraftpb::MessageType::MsgPropose {
@@ -303,7 +304,11 @@ impl Group {
             let (from, bytes) = (message.from, window::entry_bytes(&message));
             let checked = (is_append && bytes == 0 && message.commit == 0).then_some((message.index, message.log_term));
             let held = self.suspend_replication(&message);
+            let queued = self.raw.raft.msgs.len();
             self.step_keeping_timer(message);
+            if is_notice {
+                self.drop_response_to_notice(queued);
+            }
             self.resume_replication(held);
             self.advance_window(from, 0);
             if proposes && self.last_index() > last {

@@ -221,6 +221,48 @@ fn the_commit_index_is_piggybacked_unless_another_proposer_waits_for_it() {
 }
 
 #[test]
+fn a_commit_notice_is_acknowledged_only_if_it_is_repeated() {
+    let mut cluster = Cluster::new();
+    let leader = cluster.elect(&[]);
+    cluster.0[leader].group.propose([Bytes::from_static(b"one")]).unwrap();
+    cluster.settle(&[]);
+    cluster.0[leader].group.broadcast_commit();
+    let notice = cluster.0[leader].drain().remove(0);
+    let follower = &mut cluster.0[notice.to as usize - 1];
+    for responses in [0, 1] {
+        follower.group.step(notice.clone());
+        assert_eq!((follower.drain().len(), follower.applied.len()), (responses, 1));
+    }
+}
+
+#[test]
+fn a_heartbeat_recovers_an_acknowledgement_that_was_lost_before_a_commit_notice() {
+    for is_probed in [false, true] {
+        let mut cluster = Cluster::new();
+        let leader = cluster.elect(&[]);
+        let follower = (leader + 1) % 3;
+        cluster.0[leader].group.propose([Bytes::from_static(b"one")]).unwrap();
+        for append in cluster.0[leader].drain() {
+            cluster.0[append.to as usize - 1].group.step(append);
+        }
+        cluster.settle(&[follower as u64 + 1]);
+        cluster.0[leader].group.broadcast_commit();
+        cluster.settle(&[]);
+        let lag = |cluster: &Cluster| {
+            let group = &cluster.0[leader].group;
+            group.last_index() - group.progress()[follower].matched
+        };
+        assert_eq!((lag(&cluster), cluster.0[follower].applied.len()), (1, 1));
+        if is_probed {
+            cluster.0[leader].group.report_unreachable(follower as u64 + 1);
+        }
+        cluster.0[leader].group.tick();
+        cluster.settle(&[]);
+        assert_eq!(lag(&cluster), 0);
+    }
+}
+
+#[test]
 fn three_members_replicate_and_survive_the_leader() {
     let mut cluster = Cluster::new();
     let leader = cluster.elect(&[]);

@@ -68,7 +68,7 @@ use self::{
     deferred::DeferredFile,
     pending::{Pending, SparseCursor},
     record::Parsed,
-    rewrite::RetiredSegment,
+    rewrite::{Conditions, RetiredSegment},
     segment::{Growth, SEGMENT_HEADER, Segment},
     sync::SyncState,
     table::Table,
@@ -147,6 +147,10 @@ pub struct RevLog {
     deferred: Option<Vec<Arc<DeferredFile>>>,
     /// Bytes appended since the caller's last flush, in whole buffers.
     burst_bytes: usize,
+    /// See [`RevLog::live_bytes`]. A large log has too many segments to add them up after every write.
+    live_bytes: u64,
+    /// The conditions under which no rewrite was worthwhile, unless records have been released since.
+    futile: Option<Conditions>,
 }
 
 struct Active {
@@ -211,6 +215,7 @@ impl RevLog {
         assert_eq!(chunk.segment, active.id, "pending chunk belongs to another segment");
         chunk.last = revision;
         chunk.live += size;
+        self.live_bytes += size;
         self.sparse.visit(revision, offset, &mut chunk.sparse);
         self.appended = revision;
         Location { segment: active.id, offset: offset as u32, len: len as u32 }
@@ -354,8 +359,13 @@ impl RevLog {
             && let Some(chunk) = self.pending.chunk_of(location)
         {
             chunk.live = chunk.live.checked_sub(bytes).expect("released bytes do not exceed pending bytes");
+            self.live_bytes -= bytes;
         } else if let Some(segment) = self.table.get(location.segment) {
+            if !self.table.retired.iter().any(|retired| Arc::ptr_eq(retired, segment)) {
+                self.live_bytes -= bytes.min(segment.live());
+            }
             segment.release(bytes);
+            self.futile = None;
         }
     }
 
@@ -370,6 +380,7 @@ impl RevLog {
                 segment.add_live(location.record_bytes());
             }
         }
+        (self.live_bytes, self.futile) = (self.count_live_bytes(), None);
     }
 
     /// Returns a reader for the records flushed so far. Costs one reference count increment.
@@ -423,6 +434,11 @@ impl RevLog {
 
     /// Returns the total size of the unreleased records, including pending ones.
     pub fn live_bytes(&self) -> u64 {
+        debug_assert_eq!(self.live_bytes, self.count_live_bytes());
+        self.live_bytes
+    }
+
+    fn count_live_bytes(&self) -> u64 {
         self.table.segments.iter().map(|segment| segment.live()).sum::<u64>()
             + self.pending.chunks.iter().map(|chunk| chunk.live).sum::<u64>()
     }

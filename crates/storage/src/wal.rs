@@ -90,8 +90,10 @@ pub use self::{
 };
 use crate::vfs::Vfs;
 
-/// Maximum number of released segments kept for reuse.
+/// Maximum number of released segments kept for reuse, unless [`Wal::release_keeping`] asks for more.
 pub const MAX_SPARES: usize = 2;
+/// Further spares may take one part in this many of the free disk space.
+const SPARE_SPACE_SHARE: u64 = 16;
 
 /// Maximum size of a segment, and therefore of a batch. Offsets are 32 bits wide.
 pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
@@ -505,15 +507,31 @@ impl Wal {
     /// Appends wait for this call, so it does not sync the directory; creating the next segment does. Until then, a
     /// crash may bring released segments back.
     pub fn release(&mut self, through: u64) -> Result<(), WalError> {
+        self.release_keeping(through, MAX_SPARES)
+    }
+
+    /// Like [`Wal::release`], but keeps up to `spares` files for reuse if the disk has plenty of space.
+    pub fn release_keeping(&mut self, through: u64, mut spares: usize) -> Result<(), WalError> {
         if self.failed {
             return Err(WalError::Failed);
+        }
+        if spares > MAX_SPARES {
+            let affordable =
+                self.vfs.free_bytes(&self.dir).unwrap_or(0) / SPARE_SPACE_SHARE / self.options.segment_bytes;
+            spares = affordable.min(spares as u64) as usize;
+        }
+        spares = spares.max(MAX_SPARES);
+        while self.spares.len() > spares
+            && let Some(Spare { path, .. }) = self.spares.pop()
+        {
+            self.vfs.remove(&path).map_err(WalError::io("remove", &path))?;
         }
         // The first batch of the next segment carries the last hard state, so it must be durable first.
         while let Some(oldest) = self.segments.front()
             && oldest.highest_index <= through
             && oldest.sequence < self.synced.sequence
         {
-            let reusable = self.spares.len() < MAX_SPARES && oldest.len == self.options.segment_bytes;
+            let reusable = self.spares.len() < spares && oldest.len == self.options.segment_bytes;
             let oldest = oldest.clone();
             self.retire(oldest, reusable)?;
             self.segments.pop_front();
@@ -632,6 +650,7 @@ impl Wal {
             self.ready = Some(next);
             return Err(error);
         }
+        self.active().file.release_pages();
         self.reader.map().add_file(next.sequence, next.path.clone(), next.file.clone());
         self.segments.push_back(next);
         Ok(())

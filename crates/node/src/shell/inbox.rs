@@ -18,7 +18,7 @@ use crate::limits;
 const PEER_BYTES_MAX: usize = 16 << 20;
 /// Maximum bytes of peer messages that the reading thread steps itself. Larger batches go to the node thread, so that
 /// reading continues in parallel.
-const STEPPED_PEER_BYTES_MAX: usize = 16 << 10;
+const STEPPED_PEER_BYTES_MAX: usize = 48 << 10;
 /// Maximum number of requests that a frontend thread steps itself, for the same reason.
 const STEPPED_REQUESTS_MAX: usize = 4;
 /// Maximum number of turns that a delivering thread runs. All but the first process other threads' events.

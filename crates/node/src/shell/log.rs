@@ -11,9 +11,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_storage::wal::{PrepareJob, Prepared, Wal, WalError};
+use cetera_storage::wal::{PrepareJob, Prepared, Wal, WalBatch, WalError};
 
-use super::log_space::LogSpace;
+use super::log_space::{LogSpace, write_bytes};
 use crate::event::{Event, WalWrite};
 
 /// Interval for polling a full disk. No event signals that space has become free.
@@ -22,6 +22,10 @@ const PREPARE_BELOW_BYTES: u64 = 8 << 20;
 const PREPARE_RETRY_MS: u64 = 5_000;
 /// A log that needs segments more often than this has large batches, and is limited by the disk's bandwidth.
 const BUSY_SEGMENT_MS: u64 = 4_000;
+/// The most released segments that are kept for reuse. They cover the usual log between two checkpoints.
+const SPARES_MAX: usize = 32;
+/// Queued writes up to this total size become one batch, which the file can append and sync in one operation.
+const MERGED_BYTES_MAX: u64 = 120 << 10;
 
 /// The write-ahead log, used by one thread at a time. Other threads wait for it or use [`LogSpace`].
 pub struct LogWriter {
@@ -36,6 +40,10 @@ pub struct LogWriter {
     prepare_from_ms: u64,
     /// A segment that is needed before this time is not filled with zeros.
     busy_until_ms: u64,
+    /// The segments that were needed while the log was not busy, since the last release.
+    unhurried_segments: usize,
+    /// The recent maximum of that count. As many segments are kept for reuse, which saves filling new ones with zeros.
+    spares: usize,
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -77,7 +85,17 @@ impl LogWriter {
     /// Creates a writer and its space tracker. `sync` enables fsync.
     pub fn new(wal: Wal, sync: bool) -> (Self, LogSpace) {
         let space = LogSpace::new(&wal);
-        (Self { wal, sync, failed: false, is_disk_full: false, prepare_from_ms: 0, busy_until_ms: 0 }, space)
+        let writer = Self {
+            wal,
+            sync,
+            failed: false,
+            is_disk_full: false,
+            prepare_from_ms: 0,
+            busy_until_ms: 0,
+            unhurried_segments: 0,
+            spares: 0,
+        };
+        (writer, space)
     }
 
     /// Appends and syncs the writes. Those that do not fit on the disk stay in `writes`.
@@ -94,6 +112,14 @@ impl LogWriter {
         let mut appended = Appended { count: 0, must_sync: false, error: None };
         if self.failed {
             return appended;
+        }
+        if in_one_step && let Some(batch) = merge(writes, self.wal.remaining_bytes().min(MERGED_BYTES_MAX)) {
+            match self.wal.append_synced(&batch) {
+                Ok(()) => return Appended { count: writes.len(), must_sync: true, error: None },
+                // Some of the writes may still fit.
+                Err(WalError::NoSpace) => {}
+                Err(error) => return Appended { error: Some(error), ..appended },
+            }
         }
         for write in writes {
             let is_last = appended.count + 1 == writes.len();
@@ -149,6 +175,7 @@ impl LogWriter {
         }
         let job = self.wal.prepare_job()?;
         let is_busy = now_ms < std::mem::replace(&mut self.busy_until_ms, now_ms + BUSY_SEGMENT_MS);
+        self.unhurried_segments += usize::from(!is_busy);
         Some(if is_busy { job.without_zeros() } else { job })
     }
 
@@ -181,7 +208,10 @@ impl LogWriter {
     /// # Errors
     /// A failure only wastes space, because the next checkpoint releases these entries too.
     pub fn release(&mut self, index: u64, space: &LogSpace) -> Result<(), WalError> {
-        let released = self.wal.release(index);
+        if let count @ 1.. = std::mem::take(&mut self.unhurried_segments) {
+            self.spares = count.clamp(self.spares.saturating_sub(1), SPARES_MAX);
+        }
+        let released = self.wal.release_keeping(index, self.spares);
         self.find_space(space);
         match released {
             // The member keeps serving reads after the log has failed.
@@ -203,6 +233,23 @@ impl LogWriter {
         }
         installed
     }
+}
+
+/// Combines several writes into one batch, unless they exceed `bytes_max`, override each other or restart the log.
+fn merge(writes: &VecDeque<WalWrite>, bytes_max: u64) -> Option<WalBatch> {
+    if writes.len() < 2 || writes.iter().map(write_bytes).sum::<u64>() > bytes_max {
+        return None;
+    }
+    let mut merged = WalBatch::default();
+    for WalWrite { batch, .. } in writes {
+        let junction = merged.entries.last().zip(batch.entries.first());
+        if batch.restart.is_some() || junction.is_some_and(|(last, next)| last.index + 1 != next.index) {
+            return None;
+        }
+        merged.entries.extend_from_slice(&batch.entries);
+        merged.state = batch.state.clone().or(merged.state);
+    }
+    Some(merged)
 }
 
 /// Puts the writes that did not fit back at the front of the queue. Call this before releasing the log to other

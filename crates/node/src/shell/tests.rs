@@ -373,6 +373,45 @@ fn writes_wait_for_space_and_stop_after_a_failure() {
 }
 
 #[test]
+fn queued_writes_share_a_batch_unless_one_overrides_another() {
+    let log_bytes = |indexes: [u64; 3], expected: &[(u64, u64)]| {
+        let disk = MemoryVfs::new();
+        let (mut log, space, mut writes) = small_log(&disk);
+        let mut all = writes(3);
+        for (write, index) in all.iter_mut().zip(indexes) {
+            (write.batch.entries[0].index, write.batch.entries[0].term) = (index, write.number);
+            write.batch.state = (write.number < 3).then(|| vec![write.number as u8].into());
+        }
+        assert!(matches!(log.write(&mut all, &space, 0).event, Some(Event::Persisted(3))));
+        let found = Wal::inspect(&disk, Path::new("/wal")).unwrap();
+        let entries: Vec<_> = found.reader.read_after(0).unwrap().iter().map(|it| (it.index, it.term)).collect();
+        assert_eq!((&entries[..], found.state.as_deref()), (expected, Some(&[2][..])));
+        log.wal.bytes()
+    };
+    assert!(log_bytes([1, 2, 3], &[(1, 1), (2, 2), (3, 3)]) < log_bytes([1, 2, 2], &[(1, 1), (2, 3)]));
+}
+
+#[test]
+fn a_log_that_would_write_zeros_keeps_its_segments_for_reuse_if_there_is_space() {
+    for (write_ms, capacity, expected) in [(1_000, 1 << 30, 8..=12), (1, 1 << 30, 2..=2), (1_000, 1 << 19, 2..=2)] {
+        let disk = MemoryVfs::new();
+        disk.set_capacity(capacity);
+        let (mut log, space, mut writes) = small_log(&disk);
+        for now_ms in (0..100).map(|n| n * write_ms) {
+            if let Some(job) = log.write(&mut writes(1), &space, now_ms).prepare {
+                log.install(job.run(|| {}), &space, now_ms).unwrap();
+            }
+        }
+        let spares = || disk.list(Path::new("/wal")).unwrap().iter().filter(|name| name.starts_with("spare-")).count();
+        log.release(100, &space).unwrap();
+        assert!(expected.contains(&spares()), "{} spares at {write_ms} ms per write", spares());
+        disk.set_capacity(1 << 18);
+        log.release(0, &space).unwrap();
+        assert_eq!(spares(), 2);
+    }
+}
+
+#[test]
 fn a_busy_log_defers_proposals_but_no_other_event() {
     let mut inbox = Inbox::default();
     inbox.set_log_busy(true);

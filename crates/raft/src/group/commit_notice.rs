@@ -2,7 +2,9 @@
 //!
 //! By default the library broadcasts every new commit index in a separate message, which each follower acknowledges.
 //! With a single writer, that is half of all messages. Instead, the next append carries the commit index, and the
-//! caller triggers a broadcast if no append follows in time.
+//! caller triggers a broadcast if no append follows in time. Followers do not acknowledge that broadcast.
+
+use raft::eraftpb::{Message, MessageType};
 
 use super::{Group, Role};
 
@@ -43,6 +45,22 @@ impl Group {
             self.raw.raft.bcast_append();
             self.mark_commit_sent();
         }
+    }
+
+    /// Returns whether `message` only commits the end of this member's log, which came from the same leader.
+    pub(super) fn is_commit_notice(&self, message: &Message) -> bool {
+        message.msg_type == MessageType::MsgAppend
+            && message.entries.is_empty()
+            && message.commit > self.committed()
+            && [message.index, message.commit] == [self.last_index(); 2]
+            && [message.term, message.log_term, self.last_term()] == [self.term(); 3]
+    }
+
+    /// Takes back the response to a commit notice, which repeats the response to the entries. If that one was lost, or
+    /// the notice was a probe, the leader sends another append after its next heartbeat. That one commits nothing, and
+    /// is therefore answered.
+    pub(super) fn drop_response_to_notice(&mut self, queued_before: usize) {
+        self.raw.raft.msgs.truncate(queued_before);
     }
 
     pub(super) fn mark_commit_sent(&mut self) {

@@ -66,6 +66,8 @@ pub(crate) fn open(
         retired_allowance: 0,
         deferred: None,
         burst_bytes: 0,
+        live_bytes: manifest.segments.iter().map(|segment| segment.live_bytes).sum(),
+        futile: None,
     })
 }
 

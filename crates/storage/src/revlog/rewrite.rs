@@ -72,6 +72,15 @@ pub(crate) struct RetiredSegment {
     relocating: bool,
 }
 
+/// The inputs to the choice of a rewrite, apart from the sizes of the segments.
+#[derive(Copy, Clone, PartialEq)]
+pub(crate) struct Conditions {
+    sealed: usize,
+    max_bytes: u64,
+    may_copy: bool,
+    is_low_on_space: bool,
+}
+
 /// A callback that returns whether a record is still needed, given its revision, tombstone flag, payload and location.
 pub type IsLive<'a> = dyn FnMut(Revision, bool, &[u8], Location) -> bool + 'a;
 
@@ -125,13 +134,19 @@ impl RevLog {
             return None;
         }
         let sealed = &self.table.segments[..self.table.segments.len().saturating_sub(self.open_segments())];
+        let conditions =
+            Conditions { sealed: sealed.len(), max_bytes, may_copy, is_low_on_space: self.is_low_on_space };
+        if self.futile == Some(conditions) {
+            return None;
+        }
         // A corrupt segment is never rewritten: it stays in place, and no run spans it.
         let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size { file: s.length, live: s.live() });
         let sizes: Vec<Option<Size>> = sealed.iter().map(size).collect();
         let share = if self.is_low_on_space { SHORT_SHARE } else { ALLOWED_SHARE };
         let max_input = max_bytes.min(REWRITE_MAX_INPUT_BYTES);
-        let chosen = choose(&sizes, self.options.segment_bytes, max_input, share, may_copy)?;
-        let segments = sealed[chosen].to_vec();
+        let chosen = choose(&sizes, self.options.segment_bytes, max_input, share, may_copy);
+        self.futile = chosen.is_none().then_some(conditions);
+        let segments = sealed[chosen?].to_vec();
         let token = Arc::new(());
         self.planned = Arc::downgrade(&token);
         Some(RewritePlan {
@@ -180,6 +195,7 @@ impl RevLog {
         self.relocating = true;
         done.files.keep();
         self.publish(segments);
+        self.live_bytes = self.count_live_bytes();
         Relocation::new(std::mem::take(&mut done.moves))
     }
 

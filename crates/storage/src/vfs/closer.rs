@@ -11,8 +11,8 @@ use memmap2::MmapRaw;
 
 use super::background::{Activity, DISK};
 
-/// Maximum number of files that wait to be closed.
-const FILES_MAX: usize = 1_024;
+/// Maximum number of files that wait to be closed. It covers the release of the longest write-ahead log.
+const FILES_MAX: usize = 4_096;
 /// With less free space than this, files are closed without pauses.
 const AMPLE_BYTES: u64 = 4 << 30;
 

@@ -11,7 +11,7 @@ use std::{fs, io, os::unix::fs::FileExt as _};
 pub(super) const BLOCK_BYTES: usize = 4096;
 
 /// Longer writes use the page cache, because their cost is dominated by copying rather than round trips.
-const DIRECT_BYTES_MAX: usize = 16 << 10;
+const DIRECT_BYTES_MAX: usize = 128 << 10;
 
 /// A second handle to a file, for direct I/O.
 #[derive(Default)]
@@ -55,7 +55,9 @@ impl Direct {
         }
         let Handle::Open(direct) = &self.handle else { return Ok(false) };
         // Allocates only once, and only if direct I/O is available.
-        self.buffer.resize(DIRECT_BYTES_MAX + BLOCK_BYTES, 0);
+        if self.buffer.is_empty() {
+            self.buffer = vec![0; DIRECT_BYTES_MAX + BLOCK_BYTES];
+        }
         let from = self.buffer.as_ptr().align_offset(BLOCK_BYTES);
         let aligned = &mut self.buffer[from..from + len];
         let is_known = (self.block, self.head) == (block, head);

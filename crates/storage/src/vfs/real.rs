@@ -354,6 +354,7 @@ impl File for RealFile {
     }
 
     fn release_pages(&self) {
+        *self.direct.lock().unwrap_or_else(PoisonError::into_inner) = Direct::default();
         for map in self.maps.iter().filter_map(OnceLock::get) {
             // SAFETY: no reference points into the map, and the next access reloads the bytes from the file.
             let _ = unsafe { map.unchecked_advise(UncheckedAdvice::DontNeed) };
@@ -496,9 +497,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a");
         let file = RealVfs.create(&path).unwrap();
-        file.write_at(&[&[9; 64 << 10]], 0).unwrap();
+        file.write_at(&[&vec![9; 512 << 10]], 0).unwrap();
         let (mut at, mut expected) = (100, vec![9; 100]);
-        for (n, len) in [30, 4000, 1, 5000, 70, 8092, 100, 12_000, 3, 20_000, 4].into_iter().enumerate() {
+        for (n, len) in [30, 4000, 1, 5000, 70, 8092, 100, 12_000, 3, 120_000, 4, 9, 140_000, 5].into_iter().enumerate()
+        {
+            if n == 6 {
+                file.release_pages();
+            }
             let data = vec![n as u8; len];
             let in_one_step = n % 4 != 3 && file.append_synced(&[&data[..len / 3], &data[len / 3..]], at).unwrap();
             if !in_one_step {
@@ -512,8 +517,8 @@ mod tests {
                 assert!(found == expected, "after the append of {len} bytes");
             }
         }
-        assert!(!file.append_synced(&[b"too long"], (64 << 10) - 4).unwrap(), "it never makes a file longer");
-        assert_eq!(file.len().unwrap(), 64 << 10);
+        assert!(!file.append_synced(&[b"too long"], (512 << 10) - 4).unwrap(), "it never makes a file longer");
+        assert_eq!(file.len().unwrap(), 512 << 10);
     }
 
     #[test]

@@ -23,6 +23,8 @@ use crate::vfs::{File, Vfs, copy_file};
 
 /// Approximate number of log bytes per sparse index entry.
 pub(super) const SPARSE_BYTES: u64 = 64 << 10;
+/// A read may stop short of its limit after this many extents that a rollover or an override has cut off.
+const SHORT_EXTENTS_MAX: usize = 1_024;
 /// Approximate memory overhead of a decoded entry, so that small entries also count toward a read's limit.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
@@ -193,7 +195,15 @@ impl WalReader {
     /// Copies the log as written so far into `dir`, and syncs the contents of the copies. Concurrent appends are
     /// allowed, but no segment may be released.
     pub fn copy_to(&self, vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
-        let files: Vec<Held> = self.map().files.values().filter(|held| held.end > 0).cloned().collect();
+        self.copy_from(0, vfs, dir)
+    }
+
+    /// Like [`WalReader::copy_to`], but omits the segments before the one with the entry at `index`.
+    pub fn copy_from(&self, index: u64, vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
+        let map = self.map();
+        let first = map.extents.iter().rfind(|extent| extent.first <= index).map_or(0, |extent| extent.at.sequence);
+        let files: Vec<Held> = map.files.range(first..).map(|it| it.1).filter(|held| held.end > 0).cloned().collect();
+        drop(map);
         files.iter().try_for_each(|held| {
             copy_file(vfs, held.file.as_ref(), held.end, &dir.join(held.path.file_name().unwrap_or_default()))
         })
@@ -207,6 +217,13 @@ impl WalReader {
 
     /// Returns the entries in `low..high`, stopping once they use `max_bytes` of memory. Returns at least one entry.
     pub fn read(&self, low: u64, high: u64, max_bytes: usize) -> Result<Vec<WalEntry>, WalError> {
+        // A scan copies the index of its whole range, which would make reading a long log in pieces quadratic.
+        let high = {
+            let map = self.map();
+            let from = map.extents.partition_point(|extent| extent.first <= low);
+            let beyond = map.extents.get(from + max_bytes / SPARSE_BYTES as usize + SHORT_EXTENTS_MAX);
+            beyond.filter(|_| high <= map.last + 1).map_or(high, |extent| extent.first.min(high))
+        };
         let (mut found, mut bytes) = (Vec::new(), 0);
         self.scan(low, high, |entry| {
             bytes += entry.data.len() + ENTRY_OVERHEAD_BYTES;

@@ -569,3 +569,20 @@ fn malformed_input_never_panics() {
         assert!(open(&disk, 0).is_err());
     }
 }
+
+#[test]
+fn the_end_of_a_long_log_can_be_copied_and_all_of_it_read_in_pieces() {
+    let (vfs, mut wal) = new_log();
+    let entries: Vec<_> = (1..=1_100).map(|index| entry(index, 1, 3_000)).collect();
+    entries.iter().for_each(|entry| wal.append_synced(&batch([entry.clone()])).unwrap());
+    let mut read = Vec::new();
+    while read.len() < entries.len() {
+        read.extend(wal.reader().read(read.len() as u64 + 1, 1_101, 3_500_000).unwrap());
+    }
+    assert!(read == entries);
+    vfs.create_dir_all(Path::new("/copy")).unwrap();
+    wal.reader().copy_from(1_090, &vfs, Path::new("/copy")).unwrap();
+    let copy = Wal::inspect(&vfs, Path::new("/copy")).unwrap().reader;
+    assert_eq!(copy.range(), (1_090, 1_100));
+    assert!(copy.read_after(1_090).unwrap() == entries[1_090..]);
+}
