@@ -242,6 +242,7 @@ impl Source for Member {
             awaits_space: false,
             directory_loss: None,
             disk_stalled: false,
+            retained_log_bytes: 0,
             db_bytes: 0,
         })
     }

@@ -16,6 +16,7 @@ use cetera_storage::wal::WalReader;
 use cetera_storage::{checkpoint, datadir};
 
 use crate::history;
+use crate::retention::Retention;
 
 /// Name of the directory in `member` that holds the quarantined states.
 pub const DIRECTORY: &str = "wrong-state";
@@ -54,10 +55,11 @@ impl Quarantine {
     }
 
     /// Returns the job that saves the state with revision log `log`, if one is due.
-    pub(crate) fn job(&mut self, log: u32, wal: &WalReader, now_ms: u64) -> Option<SaveState> {
+    pub(crate) fn job(&mut self, log: u32, retention: &Retention, covered: u64, now_ms: u64) -> Option<SaveState> {
         let applied = self.pending.filter(|_| now_ms >= self.not_before_ms)?;
         self.not_before_ms = u64::MAX;
-        Some(SaveState { log, applied, is_resumed: self.is_resumed, wal: wal.clone() })
+        let (wal, floor) = (retention.wal.clone(), retention.ordinary_floor(covered));
+        Some(SaveState { log, applied, is_resumed: self.is_resumed, wal, floor })
     }
 
     pub(crate) fn saved(&mut self) {
@@ -76,6 +78,8 @@ pub struct SaveState {
     applied: (u64, u64),
     is_resumed: bool,
     wal: WalReader,
+    /// The entries before this index were retained only for other members.
+    floor: u64,
 }
 
 impl SaveState {
@@ -88,7 +92,7 @@ impl SaveState {
         }
         // The stored commit index lags, so before a restart the member may have applied any entry of its log.
         let index = if self.is_resumed { self.wal.range().1 } else { index };
-        save(vfs, checkpoints, self.log, Some((index, &self.wal)))
+        save(vfs, checkpoints, self.log, Some((index, &self.wal, self.floor)))
     }
 }
 
@@ -141,7 +145,7 @@ pub(crate) fn finish_repair(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: 
 
 /// Saves the state with revision log `log`, unless its marker already names a quarantine directory. `applied` holds its
 /// applied index and the write-ahead log up to that index, or is `None` if the state has been replaced.
-fn save(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalReader)>) -> io::Result<PathBuf> {
+fn save(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalReader, u64)>) -> io::Result<PathBuf> {
     let member = member_of(checkpoints)?;
     let (root, mark) = (member.join(DIRECTORY), member.join(mark_name(log)));
     vfs.create_dir_all(&root)?;
@@ -177,7 +181,13 @@ fn save(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalR
     Ok(dir)
 }
 
-fn fill(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalReader)>, dir: &Path) -> io::Result<()> {
+fn fill(
+    vfs: &dyn Vfs,
+    checkpoints: &Path,
+    log: u32,
+    applied: Option<(u64, &WalReader, u64)>,
+    dir: &Path,
+) -> io::Result<()> {
     let member = member_of(checkpoints)?;
     let log_name = datadir::log_name(log);
     let keep_checkpoints = |from: &Path| {
@@ -190,8 +200,8 @@ fn fill(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalR
     for name in list_if_present(vfs, &member.join(&log_name))? {
         keep(vfs, &member.join(&log_name).join(&name), &dir.join(format!("{log_name}-{name}")))?;
     }
-    if let Some((_, wal)) = applied {
-        wal.copy_to(vfs, dir)?;
+    if let Some((_, wal, floor)) = applied {
+        wal.copy_from(floor, vfs, dir)?;
         // Without a checkpoint, only the history tells which rules the log must be replayed under.
         if history::file::is_from_etcd(vfs, member)? {
             keep(vfs, &member.join(history::file::NAME), &dir.join(history::file::NAME))?;
@@ -205,7 +215,7 @@ fn fill(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalR
         }
     }
     vfs.sync_dir(dir)?;
-    let index = applied.map(|(index, _)| format!("{index}\n")).unwrap_or_default();
+    let index = applied.map(|(index, ..)| format!("{index}\n")).unwrap_or_default();
     replace_file(vfs, dir, APPLIED_FILE, index.as_bytes())
 }
 

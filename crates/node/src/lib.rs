@@ -60,4 +60,4 @@ mod transfers;
 pub use event::{Change, Effects, Event, EventBatch, Fatal, Proposal, Rejection, Reply, Ticket};
 pub use node::{Node, NodeConfig};
 pub use published::{MemberProgress, Published, SlowDisk};
-pub use retention::Unarchived;
+pub use retention::{Minimums, Unarchived};

@@ -105,6 +105,9 @@ pub const SILENT_LOG_BYTES_MAX: u64 = 256 << 20;
 pub const FOLLOWING_LOG_SHARE: u64 = 2;
 /// Within that share, they may have twice the store's size, because a larger snapshot takes longer, but at least this.
 pub const FOLLOWING_LOG_BYTES_MIN: u64 = 2 << 30;
+/// Only a running leader keeps more than this many times that minimum. Startup reads the whole log, a repair copies it,
+/// and older releases reject writes while it exceeds 16 GiB.
+pub(crate) const ORDINARY_LOG_FACTOR: u64 = 4;
 /// A member that lacks only the entries of this period is exempt from the limits that follow the store's size, so that
 /// a reboot under heavy writes needs no snapshot.
 pub(crate) const RECENT_LOG_MS: u64 = 3 * 60 * 1_000;

@@ -119,6 +119,8 @@ pub struct Published {
     pub directory_loss: Option<Loss>,
     /// Whether a sync has taken several election timeouts, and another voter's disk is much faster.
     pub disk_stalled: bool,
+    /// The checkpointed log that is kept for other members or the archive. It is released before the disk fills.
+    pub retained_log_bytes: u64,
     /// The size that counts against the quota: live keys, retained history and leases, rounded up to whole pages. It
     /// excludes garbage, so defragmentation would not reduce it.
     pub db_bytes: u64,

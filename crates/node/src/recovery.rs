@@ -60,7 +60,7 @@ use crate::history::bootstrap;
 use crate::limits;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{Unannotated, decode, each_logged, replay_entry};
-use crate::retention::Unarchived;
+use crate::retention::{Minimums, Unarchived};
 use crate::snapshot::SnapshotReceiver;
 use crate::standing::{Evidence, Patience};
 
@@ -105,6 +105,8 @@ pub struct Start {
     pub laggard_log_bytes: Option<u64>,
     /// Overrides `laggard_log_bytes` for inactive members.
     pub silent_log_bytes: Option<u64>,
+    /// The simulator scales these down with its store.
+    pub retention_minimums: Minimums,
     /// The entries to retain for the backup archive until the first [`crate::Event::Archived`].
     pub unarchived: Option<Unarchived>,
     /// Limits on the entries kept in memory for lagging members.
@@ -143,6 +145,7 @@ impl Default for Start {
             nospace_clear_below: None,
             laggard_log_bytes: None,
             silent_log_bytes: None,
+            retention_minimums: Minimums::default(),
             unarchived: None,
             keep: Keep::default(),
             wal: WalOptions::default(),
@@ -412,6 +415,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         needs_checkpoint,
         silent_bytes,
         following_bytes,
+        minimums: start.retention_minimums,
         unarchived: start.unarchived,
     };
     let node =

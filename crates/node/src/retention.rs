@@ -11,8 +11,29 @@ use cetera_storage::wal::WalReader;
 use crate::limits;
 use crate::published::MemberProgress;
 
-/// The interval at which the end of the log is sampled.
-const MARK_MS: u64 = limits::RECENT_LOG_MS / 18;
+/// The number of samples of the log's end that span the recent period.
+const MARKS: u64 = 18;
+
+/// The log that is worth retaining for a member even if the store, and thus a snapshot, is small.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub struct Minimums {
+    /// For an inactive member.
+    pub silent_bytes: u64,
+    /// For a member that is catching up or receiving a snapshot.
+    pub following_bytes: u64,
+    /// For either, the entries of this period.
+    pub recent_ms: u64,
+}
+
+impl Default for Minimums {
+    fn default() -> Self {
+        Self {
+            silent_bytes: limits::SILENT_LOG_BYTES_MAX,
+            following_bytes: limits::FOLLOWING_LOG_BYTES_MIN,
+            recent_ms: limits::RECENT_LOG_MS,
+        }
+    }
+}
 
 /// The entries that the backup archive still needs.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -29,28 +50,39 @@ pub(crate) struct Retention {
     silent_bytes: u64,
     /// Maximum bytes retained for members that are catching up and for snapshot receivers.
     following_bytes: u64,
+    minimums: Minimums,
     /// The size that the log could have without reaching the disk's reserve, as last measured.
     space_bytes: u64,
     /// The size of the store at that time.
     store_bytes: u64,
-    /// Times and the last index at each, back to [`limits::RECENT_LOG_MS`] ago.
+    /// Times and the last index at each, back to [`Minimums::recent_ms`] ago.
     marks: VecDeque<(u64, u64)>,
     pub(crate) unarchived: Option<Unarchived>,
     /// Whether any checkpointed entries are currently retained.
     pub(crate) holds: bool,
+    /// Their size at the last release.
+    pub(crate) held_bytes: u64,
 }
 
 impl Retention {
-    pub(crate) fn new(wal: WalReader, silent_bytes: u64, following_bytes: u64, unarchived: Option<Unarchived>) -> Self {
+    pub(crate) fn new(
+        wal: WalReader,
+        silent_bytes: u64,
+        following_bytes: u64,
+        minimums: Minimums,
+        unarchived: Option<Unarchived>,
+    ) -> Self {
         Self {
             wal,
             silent_bytes,
             following_bytes,
+            minimums,
             space_bytes: u64::MAX,
             store_bytes: 0,
             marks: VecDeque::new(),
             unarchived,
             holds: false,
+            held_bytes: 0,
         }
     }
 
@@ -62,12 +94,26 @@ impl Retention {
 
     /// Records that the log ends at `last_index` now.
     pub(crate) fn mark(&mut self, now_ms: u64, last_index: u64) {
-        if self.marks.back().is_none_or(|(at_ms, _)| now_ms >= at_ms + MARK_MS) {
+        if self.marks.back().is_none_or(|(at_ms, _)| now_ms >= at_ms + self.minimums.recent_ms / MARKS) {
             self.marks.push_back((now_ms, last_index));
         }
-        while self.marks.get(1).is_some_and(|(at_ms, _)| now_ms >= at_ms + limits::RECENT_LOG_MS) {
+        while self.marks.get(1).is_some_and(|(at_ms, _)| now_ms >= at_ms + self.minimums.recent_ms) {
             self.marks.pop_front();
         }
+    }
+
+    /// Returns the size that only a running leader's log may exceed.
+    pub(crate) fn ordinary_bytes(&self) -> u64 {
+        limits::ORDINARY_LOG_FACTOR * self.minimums.following_bytes
+    }
+
+    pub(crate) fn is_oversized(&self) -> bool {
+        self.wal.bytes_from(1) > self.ordinary_bytes()
+    }
+
+    /// Returns the first index, up to `covered`, after which the log has an ordinary size.
+    pub(crate) fn ordinary_floor(&self, covered: u64) -> u64 {
+        self.longest_tail(0, covered, self.ordinary_bytes())
     }
 
     /// Returns the size that the log could reach within its disk and its own limit.
@@ -83,11 +129,11 @@ impl Retention {
     fn limit(&self, is_active: bool, is_recent: bool) -> u64 {
         let (worthwhile, allowed) = match is_active {
             true => (
-                limits::FOLLOWING_LOG_BYTES_MIN.max(2 * self.store_bytes),
+                self.minimums.following_bytes.max(2 * self.store_bytes),
                 self.following_bytes.min(self.space_bytes / limits::FOLLOWING_SPACE_SHARE),
             ),
             false => (
-                limits::SILENT_LOG_BYTES_MAX.max(self.store_bytes),
+                self.minimums.silent_bytes.max(self.store_bytes),
                 self.silent_bytes.min(self.space_bytes / limits::SILENT_SPACE_SHARE),
             ),
         };
@@ -157,7 +203,7 @@ mod tests {
         let [silent, following] =
             [limits::SILENT_LOG_SHARE, limits::FOLLOWING_LOG_SHARE].map(|it| options.max_bytes / it);
         let wal = Wal::create(Arc::new(MemoryVfs::new()), "/wal".as_ref(), options, Default::default()).unwrap();
-        Retention::new(wal.reader(), silent, following, None)
+        Retention::new(wal.reader(), silent, following, Minimums::default(), None)
     }
 
     #[test]

@@ -363,12 +363,12 @@ fn test_override(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
-/// Returns the write-ahead log's size limit. Each segment holds a descriptor, and a quarter of those are withheld from
-/// clients, so a low open-file limit lowers it.
+/// Returns the write-ahead log's size limit, within which retention follows the store, the writes and the disk. Each
+/// segment holds a descriptor, and a quarter of those are withheld from clients, so a low open-file limit lowers it.
 fn wal_bytes_max() -> u64 {
     let WalOptions { segment_bytes, max_bytes, .. } = WalOptions::default();
     let segments = crate::metrics::process::fd_limit().unwrap_or(u64::MAX) / 4;
-    segments.saturating_mul(segment_bytes).clamp(max_bytes / 4, max_bytes)
+    segments.saturating_mul(segment_bytes).clamp(max_bytes / 4, max_bytes * 4)
 }
 
 /// Returns how many redials a sole voter waits for. With `auto`, its cluster may have grown without an operator.

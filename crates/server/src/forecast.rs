@@ -112,6 +112,8 @@ pub(crate) struct Forecaster {
     store: Trend,
     live: Trend,
     disks: [Trend; 2],
+    /// [`Published::retained_log_bytes`] at the last sample.
+    retained: u64,
     /// The next baseline, and the size of the store when it was taken.
     next_baseline: Option<(Sizes, u64)>,
 }
@@ -133,6 +135,7 @@ impl Forecaster {
             store: Trend::default(),
             live: Trend::default(),
             disks: Default::default(),
+            retained: 0,
             next_baseline: None,
         }
     }
@@ -145,7 +148,8 @@ impl Forecaster {
         let history_percent = (100 * history / bytes.max(1)) as u32;
         let quota = self.quota_bytes.filter(|_| published.alarms.is_empty());
         let quota = quota.and_then(|quota| self.quota_warning(quota, bytes, history));
-        let warnings = quota.into_iter().chain(self.disk_warning(now, 2 * history > bytes));
+        let warnings =
+            quota.into_iter().chain(self.disk_warning(now, published.retained_log_bytes, 2 * history > bytes));
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();
         let is_filling = !published.alarms.is_empty() || warnings.iter().any(Warning::is_of_keys);
         forecast.lock().warnings = warnings;
@@ -178,13 +182,19 @@ impl Forecaster {
     }
 
     /// Samples the disks. Files are allocated in large steps, so close to the reserve, the warning does not depend on
-    /// steady growth.
-    fn disk_warning(&mut self, now: Duration, is_history: bool) -> Option<Warning> {
+    /// steady growth. The `retained` log counts as free space.
+    fn disk_warning(&mut self, now: Duration, retained: u64, is_history: bool) -> Option<Warning> {
         let (reserve, is_growing) = (self.reserve_bytes as i64, self.store.growth(RECENT) > 0);
-        let disks = self.dirs.iter().zip(&mut self.disks).filter_map(|(dir, trend)| {
-            let free = i64::try_from(self.vfs.free_bytes(dir).ok()?).ok()?;
+        // The space of a released log returns gradually, so the release would look like growth.
+        if std::mem::replace(&mut self.retained, retained) > retained + 4 * self.reserve_bytes {
+            self.disks = Default::default();
+        }
+        let spaces = self.dirs.each_ref().map(|dir| i64::try_from(self.vfs.free_bytes(dir).ok()?).ok());
+        let disks = spaces.into_iter().zip(&mut self.disks).filter_map(|(free, trend)| {
+            let free = free?;
+            let holds_log = spaces[0].is_some_and(|of_log| (of_log - free).abs() <= reserve);
             // The trend is that of the used space, which has an unknown offset.
-            trend.record(now, -free);
+            trend.record(now, -free.saturating_add_unsigned(if holds_log { retained } else { 0 }));
             let is_nearly_full = (reserve..2 * reserve).contains(&free);
             let average = (is_nearly_full && is_growing).then(|| trend.average(-reserve)).flatten();
             let outlook = trend.forecast(-reserve, false).into_iter().chain(average).min_by_key(|it| it.time_left);

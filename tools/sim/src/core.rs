@@ -192,6 +192,8 @@ pub(crate) struct Core {
     pub(crate) starts: u64,
     /// The number of snapshots that members installed.
     pub(crate) snapshots: u64,
+    /// The bytes of snapshots that members received.
+    pub(crate) snapshot_bytes: u64,
     /// The number of leadership transfers that leaders started by themselves.
     pub(crate) handovers: u64,
     pub(crate) unique: u64,
@@ -227,6 +229,7 @@ impl Core {
             drops_reports: false,
             starts: 0,
             snapshots: 0,
+            snapshot_bytes: 0,
             handovers: 0,
             unique: 0,
             transfers: BTreeMap::new(),

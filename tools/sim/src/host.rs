@@ -574,6 +574,7 @@ pub(crate) fn start_of(options: &Options, role: Role, member_id: u64, nonce: u64
             lease_ttl_min: lease_ttl_min(options.tick_ms, options.election_ms),
         },
         laggard_log_bytes: options.laggard_log_bytes,
+        retention_minimums: options.retention_minimums,
         nospace_clear_below: options.quota_bytes.map(|quota| nospace_clear_below(Some(quota))),
         quota_bytes: options.quota_bytes,
         ..Start::default()

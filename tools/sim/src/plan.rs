@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cetera_bugs::Bug;
-use cetera_node::limits;
+use cetera_node::{Minimums, limits};
 use cetera_services::ResponseSizes;
 use cetera_services::hub::HubOptions;
 
@@ -210,6 +210,8 @@ pub struct Options {
     pub wal_max_bytes: u64,
     /// Overrides the log bytes retained for lagging members. A small value forces snapshots.
     pub laggard_log_bytes: Option<u64>,
+    /// Small values make retention follow the size of the store and the recent writes.
+    pub retention_minimums: Minimums,
     /// The applied entries and bytes kept in memory for lagging members.
     pub keep: (usize, usize),
     /// The most data that may wait for a member's disk.
@@ -281,6 +283,11 @@ impl Options {
             wal_segment_bytes: rng.pick(&[8 << 10, 16 << 10, 64 << 10, 256 << 10]),
             wal_max_bytes,
             laggard_log_bytes,
+            // The archive's checks assume a fixed limit.
+            retention_minimums: match plan.seed % 4 == 3 && !plan.backup {
+                true => Minimums { silent_bytes: 4 << 10, following_bytes: 32 << 10, recent_ms: 2_000 },
+                false => Minimums::default(),
+            },
             keep,
             backlog_bytes: limits::backlog_bytes(usize::MAX),
             log_segment_bytes: rng.pick(&[8 << 10, 32 << 10, 128 << 10]),

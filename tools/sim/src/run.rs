@@ -198,7 +198,9 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
         [FaultKind::SlowDisk, FaultKind::StalledDisk].iter().any(|kind| world.nemesis.counts.contains_key(kind.name()));
     let elections = RECOVERY_ELECTIONS + if was_slow { limits::VOTE_ELECTIONS_MAX } else { 0 };
     // With a few kilobytes of retention, the log can outrun a snapshot while it is installed, which takes another.
-    let snapshots = if world.core.options.laggard_log_bytes.is_some() { 3 } else { 1 };
+    let options = &world.core.options;
+    let snapshots =
+        if options.laggard_log_bytes.is_some() || options.retention_minimums != Default::default() { 3 } else { 1 };
     let bound_us = elections * election_us + RECOVERY_US + snapshots * jobs_us(world, SNAPSHOT_JOBS);
     // A NOSPACE alarm clears only after the compactor has freed space, and a second alarm may follow.
     let bound_us =

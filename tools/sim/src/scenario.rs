@@ -436,6 +436,11 @@ impl Script {
         self.world.core.snapshots
     }
 
+    /// Returns the bytes of snapshots that members have received.
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.world.core.snapshot_bytes
+    }
+
     /// Returns a member's applied index, or 0 if it is down.
     pub fn applied(&self, member: usize) -> u64 {
         self.world.hosts[member].applied().unwrap_or_default()
@@ -579,6 +584,7 @@ impl Options {
             log_segment_bytes: 8 << 10,
             checkpoint_log_bytes: 16 << 10,
             laggard_log_bytes: None,
+            retention_minimums: cetera_node::Minimums::default(),
             frontends: 1,
             hub: HubOptions {
                 ring_bytes: 1 << 10,

@@ -18,6 +18,8 @@ use crate::published::MemberProgress;
 const PROMOTION_ROUNDS: u32 = 3;
 /// A learner is removed after this many election timeouts without contact. If it returns, it joins again.
 const ABANDONED_ROUNDS: u32 = 60;
+/// A member is falling behind if its lag has grown over this many election timeouts, although it received entries.
+const TREND_ROUNDS: u32 = 20;
 const PENDING: &str = "/pending-";
 
 /// Returns whether `member` is a read replica. One on which a new cluster was forced is a voter.
@@ -60,6 +62,34 @@ struct Streak {
     current: u32,
     /// Whether the leader has released entries that the member needed, since it was last current or silent.
     is_outpaced: bool,
+    /// Set while the member is catching up from the log.
+    pursuit: Option<Pursuit>,
+}
+
+#[derive(Copy, Clone, Debug)]
+struct Pursuit {
+    /// The member's last index and its lag, `rounds` ago.
+    matched: u64,
+    lag: u64,
+    rounds: u32,
+    is_losing: bool,
+}
+
+impl Pursuit {
+    fn after(last: Option<Pursuit>, matched: u64, committed: u64) -> Pursuit {
+        let lag = committed.saturating_sub(matched);
+        match last {
+            Some(last) if last.rounds < TREND_ROUNDS => {
+                Pursuit { rounds: last.rounds + 1, is_losing: last.is_losing && lag >= last.lag / 2, ..last }
+            }
+            _ => {
+                // A steady lag varies by up to a round's entries.
+                let margin = |last: Pursuit| (matched - last.matched) / u64::from(TREND_ROUNDS);
+                let is_losing = last.is_some_and(|last| matched > last.matched && lag > last.lag + margin(last));
+                Pursuit { matched, lag, rounds: 1, is_losing }
+            }
+        }
+    }
 }
 
 impl Attendance {
@@ -75,7 +105,10 @@ impl Attendance {
             let count = |rounds: u32, continues: bool| if continues { rounds.saturating_add(1) } else { 0 };
             let is_current = self.keeps_up(it) && !is_fenced(it.member);
             let (silent, current) = (count(last.silent, !it.is_active), count(last.current, is_current));
-            (it.member, Streak { silent, current, is_outpaced: last.is_outpaced && it.is_active && !is_current })
+            let is_behind = it.is_active && !is_current;
+            let pursuit = (is_behind && !it.in_snapshot && !self.keeps_up(it))
+                .then(|| Pursuit::after(last.pursuit, it.matched, committed));
+            (it.member, Streak { silent, current, is_outpaced: last.is_outpaced && is_behind, pursuit })
         };
         self.members = progress.iter().map(next).collect();
         self.claims.retain(|learner, _| self.members.contains_key(learner));
@@ -95,7 +128,8 @@ impl Attendance {
     }
 
     pub(crate) fn is_outpaced(&self, member: u64) -> bool {
-        self.streak(member).is_outpaced
+        let streak = self.streak(member);
+        streak.is_outpaced || streak.pursuit.is_some_and(|it| it.is_losing)
     }
 
     pub(super) fn silent_rounds(&self, member: u64) -> u32 {
@@ -124,5 +158,25 @@ impl Attendance {
                 None
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_outpaced_while_it_receives_fewer_entries_than_are_committed() {
+        let (mut attendance, mut matched, mut committed) = (Attendance::default(), 1, 1_000_000);
+        let mut is_outpaced = |received_per_round: u64| {
+            for _ in 0..=2 * TREND_ROUNDS {
+                (matched, committed) = (matched + received_per_round, committed + 100);
+                let member =
+                    MemberProgress { member: 2, matched, is_active: true, is_learner: true, in_snapshot: false };
+                attendance.sample(&[member], committed, |_| false);
+            }
+            attendance.is_outpaced(2)
+        };
+        assert_eq!([0, 150, 50, 150].map(&mut is_outpaced), [false, false, true, false]);
     }
 }

@@ -161,7 +161,7 @@ pub struct Listed {
     /// Whether the link between the two carries pings but no log entries.
     #[prost(bool, tag = "9")]
     pub is_stalled: bool,
-    /// Whether the leader had to discard log entries that it needed while it was catching up.
+    /// Whether it is catching up, but its lag is growing or the leader had to discard log entries that it needed.
     #[prost(bool, tag = "10")]
     pub is_outpaced: bool,
 }

@@ -214,8 +214,8 @@ fn describe_member(member: &Listed, report: Option<&Report>, is_migrating: bool)
              gone for good, run `etcdctl member remove {id:x}`."
         ),
         _ if member.is_outpaced => format!(
-            "{name} is behind, and the leader had to discard log entries that it still needed, which costs another \
-             snapshot. If this lasts, it cannot keep up: reduce the writes until it has caught up, or give it a faster \
+            "{name} is behind, and either its lag is growing or the leader had to discard log entries that it still \
+             needed. If this lasts, it cannot keep up: reduce the writes until it has caught up, or give it a faster \
              disk or network. If the leader's disk is nearly full, free some space there."
         ),
         _ if member.is_learner && is_automatic(id) => {

@@ -79,14 +79,15 @@ impl Node {
         self.compaction.settle(self.state.store().is_compacting(), !self.has_slices(), &mut effects.replies);
         // A checkpoint would release the files of a fenced member's state, so they are saved first.
         if self.mode == Mode::Running && self.quarantine.is_pending() {
-            let job = self.quarantine.job(self.checkpoints.log(), &self.retention.wal, self.now_ms);
+            let job =
+                self.quarantine.job(self.checkpoints.log(), &self.retention, self.checkpoints.index(), self.now_ms);
             effects.jobs.extend(job.map(Job::Quarantine));
             return Ok(());
         }
         // A fenced member postpones checkpoints, up to a limit, so that its log keeps the entries for its replacement
         // state.
-        let is_short =
-            self.checkpoints.log_bytes() < self.retention.following_bytes() && !self.checkpoints.is_in_progress();
+        let bytes_max = self.retention.following_bytes().min(self.retention.ordinary_bytes());
+        let is_short = self.checkpoints.log_bytes() < bytes_max && !self.checkpoints.is_in_progress();
         if self.mode != Mode::Running || self.health.is_broken() || (self.health.is_fenced() && is_short) {
             return Ok(());
         }

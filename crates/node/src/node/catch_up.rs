@@ -128,6 +128,10 @@ impl Node {
             }
         }
         self.retention.holds = floor < self.covered();
+        let held_bytes =
+            self.retention.wal.bytes_from(floor + 1).saturating_sub(self.retention.wal.bytes_from(self.covered() + 1));
+        let held_bytes = if self.retention.holds { held_bytes } else { 0 };
+        self.dirty |= std::mem::replace(&mut self.retention.held_bytes, held_bytes) != held_bytes;
         self.group.released(floor);
         effects.release_wal = Some(floor);
     }
@@ -142,7 +146,15 @@ impl Node {
             && (!self.retention.holds || self.log_floor() >= self.group.first_index())
         {
             self.shed_log(self.retention.following_bytes().max(limits::CHECKPOINT_LOG_BYTES_MIN), effects);
+        } else if !self.leads() && self.retention.is_oversized() {
+            self.shed_log(self.retention.ordinary_bytes(), effects);
         }
+    }
+
+    /// Returns the index through which the log must be released after a stop, if it is oversized.
+    pub fn last_release(&self) -> Option<u64> {
+        let is_evidence = self.health.is_fenced() || self.quarantine.is_pending();
+        (self.retention.is_oversized() && !is_evidence).then(|| self.retention.ordinary_floor(self.covered()))
     }
 
     /// Releases the retained entries that were archived or no longer fit. Followers do too, because they retain

@@ -6,7 +6,7 @@ use cetera_storage::wal::WalReader;
 use crate::auto::Policy;
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
-use crate::retention::Unarchived;
+use crate::retention::{Minimums, Unarchived};
 use crate::standing::Evidence;
 
 /// Settings that are fixed while a member runs.
@@ -83,5 +83,6 @@ pub(crate) struct Disk {
     pub(crate) silent_bytes: u64,
     /// The same limit for members that are catching up and for snapshot receivers.
     pub(crate) following_bytes: u64,
+    pub(crate) minimums: Minimums,
     pub(crate) unarchived: Option<Unarchived>,
 }

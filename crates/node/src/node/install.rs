@@ -140,7 +140,7 @@ impl Node {
         }
         self.compaction.state_replaced();
         self.outgoing.drop_current();
-        self.retention.holds = false;
+        (self.retention.holds, self.retention.held_bytes) = (false, 0);
         self.demote_lessor(effects);
         self.events.clear();
         // This member did not see the logins and revocations in the skipped entries, so it revokes all simple tokens.

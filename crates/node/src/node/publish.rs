@@ -42,6 +42,7 @@ impl Node {
             awaits_space: self.disks.awaits_space,
             directory_loss: self.disks.loss,
             disk_stalled: self.disks.is_stalled,
+            retained_log_bytes: if self.health.is_fenced() { 0 } else { self.retention.held_bytes },
             ..published
         });
         effects.publish = Some(self.published.clone());
@@ -125,6 +126,7 @@ pub(super) fn published_state(
         awaits_space: false,
         directory_loss: None,
         disk_stalled: false,
+        retained_log_bytes: 0,
         db_bytes: db_bytes(state),
         view,
     })

@@ -56,6 +56,34 @@ fn a_follower_behind_the_in_memory_log_catches_up_from_disk() {
 }
 
 #[test]
+fn only_a_running_leader_keeps_an_oversized_log() {
+    for crashes in [false, true] {
+        let mut cluster = Cluster::forgetful(3, 20, 1 << 30);
+        cluster.retention_minimums.following_bytes = 16 << 10;
+        for at in 0..3 {
+            cluster.kill(at);
+            cluster.start(at);
+        }
+        let leader = cluster.elect(None);
+        cluster.isolate((leader + 1) % 3, true);
+        write(&mut cluster, leader, 600);
+        cluster.tick(3);
+        let segments = names(&cluster, leader, "wal").len();
+        assert!(cluster.published(leader).retained_log_bytes > 200_000);
+        assert!(cluster.node(leader).last_release().is_some_and(|index| (400..600).contains(&index)));
+        if crashes {
+            cluster.kill(leader);
+            cluster.start(leader);
+        } else {
+            cluster.transfer(leader, Some((leader + 2) % 3));
+        }
+        cluster.tick(4);
+        assert!(names(&cluster, leader, "wal").len() < segments / 4, "crashes: {crashes}");
+        assert_eq!((cluster.published(leader).retained_log_bytes, cluster.node(leader).last_release()), (0, None));
+    }
+}
+
+#[test]
 fn a_restarted_leader_serves_from_the_disk_too() {
     let (mut cluster, leader, laggard) = with_laggard(1 << 30, 300);
     for at in [leader, (leader + 2) % 3] {

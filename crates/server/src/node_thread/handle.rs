@@ -425,6 +425,10 @@ impl NodeHandle {
                 Ok(_) if stopping => {
                     // After a failure, the next start replays the records from the write-ahead log as usual.
                     let _ = stepper.last_write().map(|job| job.run());
+                    // The process does not wait for the jobs thread.
+                    if let Some(index) = stepper.node().last_release() {
+                        process.log.release(index);
+                    }
                     *guard = None;
                     return Ok(());
                 }

@@ -52,7 +52,8 @@ pub(super) fn log_changes(before: &Published, now: &Published) {
             "cannot confirm that another member has the same state; compare /cetera/state on both members, and take a \
              snapshot of each before you replace either",
             "remote-peer-id" = log::Hex(*member),
-            "applied-index" = now.applied_index
+            "applied-index" = now.applied_index,
+            "note" = "if one of them is still catching up, this clears by itself and needs no action"
         );
     }
 }

@@ -73,6 +73,10 @@ impl Environment for Process {
     fn disk_low(&mut self, low: bool, reserve_bytes: u64) {
         self.handle.set_disk_low(low);
         METRICS.set_disk_low(low);
+        if low {
+            // This removes the surplus spare segments.
+            self.release_log(0);
+        }
         log::warning!(
             "free disk space crossed the reserve threshold",
             "reserve-bytes" = reserve_bytes,

@@ -138,6 +138,7 @@ impl Host {
                 let (_, id) = process.transfers.receiving.expect("checked above");
                 match process.transfers.receiver.piece(id, &chunk) {
                     Ok(at) => {
+                        core.snapshot_bytes += chunk.data.len() as u64;
                         if chunk.offer.is_some() {
                             let is_reused = chunk.at != Some(at);
                             core.trace.say(core.now_us, &self.name(), || format!("kept segment reused: {is_reused}"));
