@@ -46,7 +46,7 @@ pub(super) fn claimed_urls(member: &Member) -> Vec<String> {
 pub(crate) struct Attendance {
     term: u64,
     pub(crate) due_ms: u64,
-    /// The commit index at the last round.
+    /// The commit index at the last round, or at the start of the term.
     committed: u64,
     members: BTreeMap<u64, Streak>,
     /// The applicant for which this leader has claimed each learner. See [`Action::Claim`].
@@ -93,9 +93,9 @@ impl Pursuit {
 }
 
 impl Attendance {
-    pub(crate) fn enter(&mut self, term: u64) {
+    pub(crate) fn enter(&mut self, term: u64, committed: u64) {
         if self.term != term {
-            *self = Attendance { term, ..Attendance::default() };
+            *self = Attendance { term, committed, ..Attendance::default() };
         }
     }
 
@@ -116,7 +116,7 @@ impl Attendance {
     }
 
     fn keeps_up(&self, progress: &MemberProgress) -> bool {
-        progress.is_active && !progress.in_snapshot && progress.matched >= self.committed
+        progress.is_active && !progress.in_snapshot && progress.matched >= self.committed.max(1)
     }
 
     pub(crate) fn is_current(&self, progress: &MemberProgress) -> bool {

@@ -139,7 +139,7 @@ impl Node {
 
     /// Proposes the next change for an applicant, if there is one.
     pub(super) fn on_join(&mut self, ticket: Ticket, applicant: &Report, voters: &[Report], effects: &mut Effects) {
-        self.as_leader.attendance.enter(self.group.term());
+        self.as_leader.attendance.enter(self.group.term(), self.group.committed());
         let is_new = !self.state.members().iter().any(|member| member.name == applicant.name);
         let is_supported = if is_replica_id(applicant.member_id) { self.check_replica_support() } else { Ok(()) };
         let action = is_supported.and_then(|()| self.check_automatic_changes(is_new)).and_then(|()| {
@@ -162,7 +162,7 @@ impl Node {
     /// Promotes or removes a learner that joined by itself. Called on every tick.
     pub(super) fn tend_learners(&mut self, effects: &mut Effects) {
         let attendance = &mut self.as_leader.attendance;
-        attendance.enter(self.group.term());
+        attendance.enter(self.group.term(), self.group.committed());
         if self.as_leader.progress.is_empty() || self.now_ms < attendance.due_ms {
             return;
         }

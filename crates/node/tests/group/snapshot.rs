@@ -261,6 +261,21 @@ fn a_member_that_the_writes_outpace_is_reported_until_it_catches_up() {
 }
 
 #[test]
+fn a_new_leader_never_reports_a_member_that_awaits_a_snapshot_as_current() {
+    let (mut cluster, leader, laggard) = with_laggard(0, 600);
+    let successor = (leader + 2) % 3;
+    cluster.hold_snapshots = true;
+    cluster.isolate(laggard, false);
+    cluster.tick(30);
+    cluster.transfer(leader, Some(successor));
+    for _ in 0..30 {
+        cluster.tick(1);
+        assert!(!cluster.node(successor).report().members[laggard].is_current);
+    }
+    assert!(cluster.node(successor).report().members[leader].is_current);
+}
+
+#[test]
 fn an_interrupted_snapshot_can_be_discarded() {
     let (mut cluster, _, laggard) = with_laggard(0, 600);
     let before = names(&cluster, laggard, "");
