@@ -14,7 +14,7 @@ fn assert_scenario(store_kb: u64, scenario: impl FnOnce(&mut Script, usize, usiz
     let scale_down = |options: &mut Options| {
         options.machines = JOINER + 1;
         options.keep = (5, 1 << 10);
-        options.wal_segment_bytes = 8 << 10;
+        options.wal_segment_bytes = 32 << 10;
         options.retention_minimums =
             Minimums { silent_bytes: 4 << 10, following_bytes: 32 << 10, recent_ms: RECENT_US / 1_000 };
     };

@@ -62,10 +62,13 @@ impl Capacity {
         let read = settled(member).await?.read_bytes - before.read_bytes;
         figures.set("read_per_garbage_byte", read as f64 / garbage_bytes as f64);
 
-        for name in ["cold_list_cpu_us_key", "warm_list_cpu_us_key"] {
-            let before = members.cpu();
+        for name in ["cold", "warm"] {
+            let before = member.usage()?;
             list(&address, model, updated_keys).await?;
-            figures.set(name, (members.cpu() - before).as_secs_f64() * 1e6 / updated_keys as f64);
+            let after = member.usage()?;
+            let cpu_us = (after.cpu - before.cpu).as_secs_f64() * 1e6;
+            figures.set(format!("{name}_list_cpu_us_key"), cpu_us / updated_keys as f64);
+            figures.set(format!("{name}_list_read_mb"), megabytes(after.read_bytes - before.read_bytes));
         }
         let started = Instant::now();
         self.verify(&address, model).await?;
