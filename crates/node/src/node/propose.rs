@@ -160,13 +160,12 @@ impl Node {
         }
     }
 
-    /// Checks that the learner has nearly all of the leader's durable log (C-6). Apply rejects a member that is not a
-    /// learner.
+    /// Checks that the member is a learner with nearly all of the leader's durable log (C-6).
     fn may_promote(&self, member: u64) -> Result<(), Reply> {
         if !self.leads() {
             return Err(Reply::Rejected(Rejection::NotLeader));
         }
-        if is_replica_id(member) {
+        if is_replica_id(member) || self.state.membership().get(member).is_some_and(|it| !it.is_learner) {
             return Err(Reply::Changed { result: Err(ApplyError::MemberNotLearner), members: self.state.members() });
         }
         let progress = self.group.progress();
