@@ -12,6 +12,7 @@ use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
+use cetera_check::history::WatchPayload;
 use cetera_check::history::{Outcome, WatchPayload};
 use cetera_node::limits;
 
@@ -273,7 +274,9 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
 fn settle(world: &mut World, at_most_us: u64) -> Option<i64> {
     let mut ends_us = world.core.now_us + at_most_us;
     let mut drained = None;
-    while until(world, ends_us.saturating_sub(world.core.now_us), World::is_settled) {
+    while until(world, ends_us.saturating_sub(world.core.now_us), World::is_settled)
+        || outlasts_watchers(world, ends_us)
+    {
         let revision =
             world.hosts.iter().filter_map(|host| host.node()).map(|node| node.published().view.revision()).max();
         if revision.is_some() && drained == revision {
@@ -290,6 +293,21 @@ fn settle(world: &mut World, at_most_us: u64) -> Option<i64> {
         until(world, DRAIN_US, |_| false);
     }
     None
+}
+
+/// Keeps waiting after `ends_us` while watchers receive events, because their loads can leave a member no idle moment.
+/// Returns whether the members have settled.
+fn outlasts_watchers(world: &mut World, ends_us: u64) -> bool {
+    let is_receiving = |world: &World| {
+        let mut messages = world.core.connections.history.watchers.iter().flat_map(|watcher| &watcher.messages);
+        messages.any(|it| matches!(it.payload, WatchPayload::Events { .. }) && it.at_us + DRAIN_US > world.core.now_us)
+    };
+    while world.core.now_us < ends_us + CATCH_UP_US && is_receiving(world) {
+        if until(world, DRAIN_US, World::is_settled) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns an upper bound on the duration of the queued jobs and `more` that follow them.
