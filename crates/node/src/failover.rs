@@ -36,8 +36,9 @@ impl Failover {
     /// `round_trip_ms` is the round trip to a quorum. An election takes two, and they vary.
     pub(crate) fn begin(&mut self, now_ms: u64, election_ms: u64, round_trip_ms: u64) {
         let round_ms = limits::FAILOVER_ROUND_MS + round_trip_ms * 5 / 2;
-        // Two voters notice the exit up to three trips apart, and the first one's request takes a fourth.
-        let step_ms = limits::FAILOVER_STEP_MS + 2 * round_trip_ms;
+        // Two voters notice the exit up to three trips apart, and the first one's request takes a fourth. Another half
+        // allows for variation, because the jitter can use up the fixed step.
+        let step_ms = limits::FAILOVER_STEP_MS + round_trip_ms * 9 / 4;
         let until_ms = now_ms + election_ms.max(3 * round_ms);
         self.election = Some(Election { at_ms: 0, round_ms, step_ms, until_ms });
     }

@@ -326,7 +326,14 @@ impl Runbook {
         self.await_change();
         self.release(&[machine]);
         self.disturb(&[], false)?;
-        self.wait_elections(50);
+        // Each new leader starts counting the learner's silence again.
+        for _ in 0..8 {
+            let handovers = self.script.world.core.handovers;
+            self.wait_elections(50);
+            if self.script.world.core.handovers == handovers {
+                break;
+            }
+        }
         self.settle(&kept)
     }
 
