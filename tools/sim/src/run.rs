@@ -12,7 +12,6 @@ use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
-use cetera_check::history::WatchPayload;
 use cetera_check::history::{Outcome, WatchPayload};
 use cetera_node::limits;
 

@@ -127,6 +127,11 @@ impl Runbook {
         self.await_agreement()?;
         // Until the members have synced the commit index, a fork looks like an uncommitted entry.
         self.script.wait_us(COMPARISON_US);
+        // If a survivor has lost power meanwhile, the victims may have the only copies of a lease's expiry.
+        if !Self::agree(&self.script, &self.cluster.machines) {
+            self.await_agreement()?;
+            self.script.wait_us(COMPARISON_US);
+        }
         let is_majority = victims.len() * 2 > size;
         let checks = &mut self.script.world.core.checks;
         let history = if is_majority {
@@ -183,6 +188,10 @@ impl Runbook {
         self.put_key(victims[0])?;
         for _ in 0..self.rng.below(3) {
             self.interlude()?;
+        }
+        // Members that are still starting would instead stop as outdated.
+        if !Self::agree(&self.script, &self.cluster.machines) {
+            self.await_agreement()?;
         }
         self.start(&survivors.machines);
         self.recover(vec![survivors, self.cluster.clone()], &[])
