@@ -118,10 +118,8 @@ fn a_web_identity_token_goes_to_the_private_store() {
 
 #[test]
 fn connection_failures_are_named() {
-    // The local port of a connection is reserved, but has no listener.
     let mock = Mock::start(|_| response(400, ""));
-    let connection = std::net::TcpStream::connect(mock.url.trim_start_matches("http://")).unwrap();
-    let closed = format!("http://{}", connection.local_addr().unwrap());
+    let closed = format!("http://{}", cetera_testbed::process::free_address());
     assert_fails(open(&closed).list("a", None), Unavailable, "connection refused");
     assert_fails(open(&mock.url.replace("http", "https")).list("a", None), Unavailable, "TLS failed");
 }
