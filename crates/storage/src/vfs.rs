@@ -177,8 +177,7 @@ pub trait File: Send + Sync {
     /// Waits until the bytes `[offset, offset + len)` are in memory. A later view reports any error.
     fn load(&self, _offset: u64, _len: u64) {}
 
-    /// Hints that the file is idle, so that the bytes viewed so far and any append buffer need no longer count toward
-    /// this process's resident memory. May do nothing.
+    /// Hints that the file is idle, so that its mapped pages and append buffer can be released. May do nothing.
     fn release_pages(&self) {}
     /// Writes back the bytes `[offset, offset + len)` without making them durable. Background jobs call this as they
     /// go, so that their final sync does not saturate the disk and delay syncs of the write-ahead log. May block or do
