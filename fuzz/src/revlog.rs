@@ -152,7 +152,7 @@ fn locations(base: &Base, input: &mut Input<'_>) {
     while !input.is_empty() {
         let (segment, offset) = (u32::from(input.u8()), input.u64() as u32);
         let len = if input.flag() { u32::from(input.u16()) } else { input.u64() as u32 };
-        let location = Location { segment, offset, len };
+        let location = Location::raw(segment, offset, len);
         let known = base.records.iter().find(|(known, ..)| *known == location);
         match reader.read(location, |record| record.payload.to_vec()) {
             Ok(payload) => assert_eq!(Some(&payload), known.map(|(.., payload)| payload)),

@@ -243,6 +243,7 @@ impl Source for Member {
             directory_loss: None,
             disk_stalled: false,
             retained_log_bytes: 0,
+            compression: Default::default(),
             db_bytes: 0,
         })
     }

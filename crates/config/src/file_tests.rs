@@ -371,3 +371,16 @@ fn accepts_flags_and_variables_in_the_style_of_talos_and_bitnami() {
     let config = Config::read(&[], variables, &mut Vec::new()).unwrap();
     assert_eq!((config.name.as_str(), config.data_dir.to_str()), ("default", Some("/bitnami/etcd/data")));
 }
+
+#[test]
+fn compression_accepts_yaml_booleans() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("config");
+    for (words, expected) in [("on On 'on' true yes", Some(true)), ("off OFF false ~", Some(false)), ("zstd", None)] {
+        for word in words.split(' ') {
+            std::fs::write(&path, format!("compression: {word}\r\n")).unwrap();
+            let config = Config::read(&["--config-file".into(), (&path).into()], std::iter::empty(), &mut Vec::new());
+            assert_eq!(config.ok().map(|config| config.compresses()), expected, "{word}");
+        }
+    }
+}

@@ -167,6 +167,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns whether `--compression` is on.
+    pub fn compresses(&self) -> bool {
+        matches!(self.flags.text("compression"), "on" | "true")
+    }
+
     /// Reads the arguments that follow the program name, the environment and the configuration file.
     ///
     /// # Errors

@@ -60,7 +60,7 @@ fn timed<T>(what: &str, items: &[T], mut run: impl FnMut(&[T])) {
 }
 
 fn first_put(main: i64) -> KeyRevision {
-    let location = Location { segment: (main >> 18) as u32, offset: (main as u32 % (1 << 18)) * 320, len: 300 };
+    let location = Location::raw((main >> 18) as u32, (main as u32 % (1 << 18)) * 320, 300);
     KeyRevision { modified: Revision::new(main, 0), created: main, version: 1, location }
 }
 

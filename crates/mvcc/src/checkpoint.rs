@@ -18,7 +18,7 @@
 //!           | 2 * revisions + (1 if another part of this key follows) | revisions
 //! revision  main (first in a part) or distance from the previous main | sub | version
 //!           | age (main - created; omitted for tombstones) | location
-//! location  segment | offset | length
+//! location  segment | offset + (frame offset << 32) | length + (compressed length << 32)
 //! ```
 
 use std::io;
@@ -222,7 +222,7 @@ fn put_entry(
 
 #[inline(always)]
 fn put_location(out: &mut Vec<u8>, location: Location) {
-    put_varints(out, [location.segment, location.offset, location.len].map(u64::from));
+    put_varints(out, location.to_words());
 }
 
 /// Appends varints. Most of a checkpoint consists of small ones, for which this is faster than [`put_varint`].
@@ -325,7 +325,8 @@ fn scalars(mut input: &[u8]) -> Option<Scalars> {
 }
 
 fn take_location(input: &mut &[u8]) -> Option<Location> {
-    Some(Location { segment: take_u32(input)?, offset: take_u32(input)?, len: take_u32(input)? })
+    let location = Location::from_words([take_u32(input)?.into(), take_varint(input)?, take_varint(input)?]);
+    (location.stored <= location.len).then_some(location)
 }
 
 fn take_u32(input: &mut &[u8]) -> Option<u32> {

@@ -55,6 +55,11 @@ impl View {
         Self { log: self.log.nonblocking(), ..self }
     }
 
+    /// See [`LogReader::saved_bytes`].
+    pub fn saved_bytes(&self) -> u64 {
+        self.log.saved_bytes()
+    }
+
     /// Returns those of the records that cannot be read without waiting for the disk, if any.
     pub fn cold(&self, locations: impl IntoIterator<Item = Location>) -> Option<Cold> {
         self.log.cold(locations)

@@ -50,7 +50,7 @@ fn scattered(n: u64) -> u64 {
 
 /// Returns a put whose fields are as large as in a store with millions of revisions.
 fn revision(n: u64) -> KeyRevision {
-    let location = Location { segment: 300, offset: 20_000_000 + 320 * n as u32, len: 300 };
+    let location = Location::raw(300, 20_000_000 + 320 * n as u32, 300);
     KeyRevision { modified: Revision::new(20_000_000 + n as i64, 0), created: 2, version: 1, location }
 }
 
@@ -99,7 +99,7 @@ fn a_range_delete_does_not_copy_the_keys_of_a_snapshot() {
     let mut tree = load();
     assert_in_budget("bulk load", start, 38);
     let (snapshot, before) = (tree.clone(), HELD.get());
-    let (mut modified, mut location) = (Revision::new(30_000_000, -1), Location { segment: 301, offset: 0, len: 58 });
+    let (mut modified, mut location) = (Revision::new(30_000_000, -1), Location::raw(301, 0, 58));
     tree.delete_range(b"", KeyEnd::Open, |_, _| {
         modified.sub += 1;
         location.offset += location.record_bytes() as u32;

@@ -17,6 +17,7 @@
 
 pub(crate) mod admission;
 mod applicant;
+mod compression;
 pub(crate) mod learners;
 mod protection;
 mod report;
@@ -28,6 +29,7 @@ mod warnings;
 
 pub use self::admission::{JoinReply, Outcome, Policy};
 pub use self::applicant::{Applicant, Joined, Plan, Step};
+pub use self::compression::CompressionReport;
 pub use self::learners::is_replica;
 pub use self::protection::are_secure;
 pub use self::report::{Exposure, Listed, Phase, Report, Silence, Survey};

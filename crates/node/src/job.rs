@@ -81,6 +81,8 @@ pub enum Job {
         /// Whether the older state was bad, in which case this completes a repair.
         evidence: bool,
     },
+    /// Marks the data directory as one that may hold compressed data.
+    RaiseFormat,
 }
 
 /// The work that waits for a [`Job::Load`].
@@ -142,6 +144,7 @@ impl fmt::Debug for Job {
             Self::MarkFaulty { log } => write!(f, "MarkFaulty({log})"),
             Self::Quarantine(_) => f.write_str("Quarantine"),
             Self::RemoveOlder { index, log, .. } => write!(f, "RemoveOlder({index}, {log})"),
+            Self::RaiseFormat => f.write_str("RaiseFormat"),
         }
     }
 }
@@ -157,6 +160,7 @@ pub enum Work {
     KeepEvidence,
     Quarantine,
     Remove,
+    RaiseFormat,
 }
 
 impl Work {
@@ -170,6 +174,7 @@ impl Work {
             Self::Scrub => "checking the revision log for corruption",
             Self::KeepEvidence => "marking or quarantining a bad state",
             Self::Quarantine => "saving this member's state before it is repaired",
+            Self::RaiseFormat => "raising the data format for compression",
         }
     }
 }
@@ -218,6 +223,7 @@ pub enum JobDone {
         what: Work,
         error: String,
     },
+    FormatRaised,
 }
 
 impl fmt::Debug for JobDone {
@@ -238,6 +244,7 @@ impl fmt::Debug for JobDone {
             Self::Repaired(_) => f.write_str("Repaired"),
             Self::Scrubbed(_) => f.write_str("Scrubbed"),
             Self::Failed { what, error } => write!(f, "Failed({}: {error})", what.name()),
+            Self::FormatRaised => f.write_str("FormatRaised"),
         }
     }
 }
@@ -317,6 +324,10 @@ impl Job {
                 }
                 JobDone::Removed
             }
+            Self::RaiseFormat => match datadir::allow_compression(vfs.as_ref(), &checkpoints.with_file_name("")) {
+                Ok(()) => JobDone::FormatRaised,
+                Err(error) => JobDone::Failed { what: Work::RaiseFormat, error: error.to_string() },
+            },
             Self::Rewrite(job) => match job.run() {
                 Ok(done) => JobDone::Rewrite(Box::new(done)),
                 Err(error) => JobDone::Failed { what: Work::Rewrite, error: error.to_string() },

@@ -26,6 +26,7 @@ mod disks;
 pub mod event;
 pub mod evidence;
 mod failover;
+mod format;
 pub mod freshness;
 mod health;
 pub mod history;

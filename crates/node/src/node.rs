@@ -65,6 +65,7 @@ use crate::disks::Disks;
 use crate::event::{Effects, Event, Fatal, Implementation, Reply, Ticket};
 use crate::evidence::Quarantine;
 use crate::failover::Failover;
+use crate::format::Format;
 use crate::freshness::Confirmations;
 use crate::health::Health;
 pub use crate::health::Trust;
@@ -132,6 +133,7 @@ pub struct Node {
     compaction: Compaction,
     checkpoints: Checkpoints,
     retention: Retention,
+    format: Format,
     space_monitor: SpaceMonitor,
     outgoing: OutgoingSnapshots,
     incoming: IncomingSnapshots,
@@ -188,6 +190,7 @@ impl Node {
         peers.decide_from_log(&state);
         group.bar(health.is_fenced());
         state.store_mut().log_mut().defer_writes().map_err(fatal)?;
+        state.store_mut().log_mut().set_compression(disk.format.compression.clone());
         let confirmations = Confirmations::new(now_ms, config.election_ms);
         let status = NodeStatus {
             leader: group.leader(),
@@ -200,6 +203,7 @@ impl Node {
             disagreeing: Arc::default(),
             freshness: confirmations.shared.clone(),
             slow_disks: Arc::default(),
+            compression: disk.format.compression.clone(),
         };
         let published = Arc::new(published_state(&config, &group, &mut state, status)?);
         let (member_id, nonce) = (config.member_id, config.nonce);
@@ -242,6 +246,7 @@ impl Node {
                 disk.minimums,
                 disk.unarchived,
             ),
+            format: disk.format,
             space_monitor: SpaceMonitor::new(config.nospace_clear_below),
             outgoing: OutgoingSnapshots::new(member_id ^ nonce.rotate_left(21)),
             incoming: IncomingSnapshots::default(),

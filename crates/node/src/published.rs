@@ -12,6 +12,7 @@ use cetera_state::auth::AuthStore;
 use cetera_state::member::Member;
 use cetera_state::usage_limits::UsageLimits;
 use cetera_state::{EtcdFlags, StateHash};
+use cetera_storage::compression::Compression;
 use cetera_storage::vfs::Loss;
 
 use crate::freshness::{Freshness, Stale};
@@ -124,6 +125,8 @@ pub struct Published {
     /// The size that counts against the quota: live keys, retained history and leases, rounded up to whole pages. It
     /// excludes garbage, so defragmentation would not reduce it.
     pub db_bytes: u64,
+    /// This member's compression switch and counters, which keep changing after publication.
+    pub compression: Compression,
 }
 
 impl Published {

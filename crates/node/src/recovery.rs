@@ -42,6 +42,7 @@ use cetera_raft::{Config as GroupConfig, Entry, EntryKind, Group, Recovered as G
 use cetera_state::member::{Member, write_member};
 use cetera_state::{EtcdFlags, State, StateLimits, StateRestore};
 use cetera_storage::checkpoint::{self, CheckpointReader};
+use cetera_storage::compression::Compression;
 use cetera_storage::datadir::{self, DataDir, DataDirError};
 use cetera_storage::revlog::{LogManifest, RevLog, RevLogOptions};
 use cetera_storage::vfs::Vfs;
@@ -55,6 +56,7 @@ pub use self::restored::{
 use crate::auto::Policy;
 use crate::event::Fatal;
 use crate::evidence;
+use crate::format::Format;
 use crate::history::HistoryFile;
 use crate::history::bootstrap;
 use crate::limits;
@@ -118,6 +120,8 @@ pub struct Start {
     pub patience: Patience,
     /// See [`NodeConfig::quota_bytes`].
     pub quota_bytes: Option<u64>,
+    /// Whether to compress once the feature level allows it. The caller is responsible for raising that level.
+    pub compression: bool,
 }
 
 impl Default for Start {
@@ -152,6 +156,7 @@ impl Default for Start {
             log: RevLogOptions::default(),
             patience: Patience::default(),
             quota_bytes: None,
+            compression: false,
         }
     }
 }
@@ -269,6 +274,15 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let metadata = Metadata::decode(recovered.metadata.clone()).map_err(storage)?;
     let mut corrupt = Corruption { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
     let mut applied_state = restore(vfs, &data_dir, &start, reader, &mut corrupt)?;
+    let mut format = Format::new(Compression::new(start.compression));
+    wal.set_compression(format.compression.clone());
+    // The replay must fit in the space that the original writes took, even if compression has been turned off since.
+    let replay_compression = Compression::new(start.compression || wal.saved_bytes() > 0);
+    applied_state.store_mut().log_mut().set_compression(replay_compression.clone());
+    let mut raise_format = |state: &State| {
+        replay_compression.permit(format.raise_during_recovery(vfs.as_ref(), data_dir.member_dir(), state));
+    };
+    raise_format(&applied_state);
     let (restored, restored_term) = (applied_state.applied_index(), applied_state.applied_term());
     if !wal.continues(restored, restored_term) {
         wal.restart(restored).map_err(storage)?;
@@ -289,7 +303,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         assumed = start.etcd_flags;
     }
     let mut unannotated = Unannotated::new(&reader, metadata.node_id, assumed);
-    let mut replayed_bytes = replay(&mut applied_state, &reader, bootstrapping, &mut unannotated, &mut corrupt)?;
+    let mut replayed_bytes =
+        replay(&mut applied_state, &reader, bootstrapping, &mut unannotated, &mut corrupt, &mut raise_format)?;
     let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
     let found = identity::Found { member_id: metadata.node_id, log: &reader, hard_state, checkpoint };
     let mut history = found.identify(&history_file, &applied_state, start.nonce)?;
@@ -302,7 +317,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         forced = Some(alone::commit_all(metadata.node_id, &undecided, &mut hard_state));
     }
     let commit = if is_injected(Bug::UncommittedApplied) { u64::MAX } else { hard_state.commit };
-    replayed_bytes += replay(&mut applied_state, &reader, commit, &mut unannotated, &mut corrupt)?;
+    replayed_bytes += replay(&mut applied_state, &reader, commit, &mut unannotated, &mut corrupt, &mut raise_format)?;
     let replayed = applied_state.applied_index() - restored;
     history = found.after_replay(history, &history_file, &applied_state)?;
     let mut stop = history_file.read_stop(history).map_err(storage)?;
@@ -409,6 +424,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         history,
         history_file,
         evidence: Evidence::new(patience, stop),
+        format,
         log,
         trust,
         replayed_bytes,
@@ -506,7 +522,10 @@ struct Corruption {
 impl Corruption {
     fn note(&mut self, state: &State, error: StartError) -> Result<(), StartError> {
         if self.is_final || !has_other_voter(state, self.member_id) {
-            return Err(error);
+            return Err(storage(format_args!(
+                "{error}; no other member can repair it, so restore a backup, or run `cetera util snapshot salvage` on \
+                 the data directory"
+            )));
         }
         self.found = Some(error);
         Ok(())
@@ -611,6 +630,7 @@ fn replay(
     commit: u64,
     unannotated: &mut Unannotated<'_>,
     corrupt: &mut Corruption,
+    mut after_each: impl FnMut(&State),
 ) -> Result<u64, StartError> {
     let (next, through) = (state_machine.applied_index() + 1, commit.min(log.range().1));
     let mut bytes = 0;
@@ -623,7 +643,7 @@ fn replay(
         }
         match replay_entry(state_machine, entry) {
             Err(error) if error.is_corruption() => corrupt.note(state_machine, state(error)),
-            applied => applied.map_err(state),
+            applied => applied.map(|()| after_each(state_machine)).map_err(state),
         }
     })?;
     Ok(bytes)

@@ -2,7 +2,7 @@
 //!
 //! Entries are retained only while they fit within a size limit, which grows with the store and the write rate, and
 //! shrinks with the free disk space. A member that falls further behind gets a snapshot, and the archive gets a gap and
-//! a new base.
+//! a new base. The limit counts entries uncompressed, because that is what a member has to apply.
 
 use std::collections::VecDeque;
 
@@ -89,7 +89,7 @@ impl Retention {
     /// Records the free space above the reserve, which is negative if the reserve is in use, and the store's size.
     pub(crate) fn set_sizes(&mut self, spare_bytes: i64, store_bytes: u64) {
         self.store_bytes = store_bytes;
-        self.space_bytes = self.wal.bytes_from(1).saturating_add_signed(spare_bytes);
+        self.space_bytes = self.wal.stored_bytes_from(1).saturating_add_signed(spare_bytes);
     }
 
     /// Records that the log ends at `last_index` now.
@@ -108,7 +108,7 @@ impl Retention {
     }
 
     pub(crate) fn is_oversized(&self) -> bool {
-        self.wal.bytes_from(1) > self.ordinary_bytes()
+        self.wal.stored_bytes_from(1) > self.ordinary_bytes()
     }
 
     /// Returns the first index, up to `covered`, after which the log has an ordinary size.
@@ -147,7 +147,7 @@ impl Retention {
 
     /// Returns whether the log is larger than the free disk space warrants.
     pub(crate) fn lacks_space(&self) -> bool {
-        self.wal.bytes_from(1) > self.space_bytes / limits::FOLLOWING_SPACE_SHARE
+        self.wal.stored_bytes_from(1) > self.space_bytes / limits::FOLLOWING_SPACE_SHARE
     }
 
     /// Returns the last index that the log may release.

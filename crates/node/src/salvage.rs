@@ -68,7 +68,7 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         empty(source.overlay()?)
     })?;
     let mut later_problems = Vec::new();
-    let mut later = later::find(&source, state.store().revision(), &mut later_problems);
+    let (mut later, mut dependents) = later::find(&source, state.store().revision(), &mut later_problems);
     let mut is_ahead = false;
     let replayed = match &source.wal {
         // The log may begin at index 1 even though the state began with a restored snapshot.
@@ -94,6 +94,8 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
     } else {
         later.clear();
     }
+    dependents.retain(|revision, _| revision.main > state.store().revision());
+    problems.extend(dependents.into_values());
     if !has_base && later.is_empty() {
         return Err(format!("{}: nothing could be read: {}", dir.display(), problems.join("; ")));
     }

@@ -39,6 +39,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 
+use super::compression;
 use super::dial::{HISTORY_HEADER, KIND_HEADER, MIN_CLUSTER_VERSION, PATH, PROTOCOL};
 use super::http::{BODY_BYTES_MAX, json, text};
 use super::kind::Kind;
@@ -201,7 +202,7 @@ async fn respond(
     hang_up: Arc<Notify>,
 ) -> Response<Body<Full<Bytes>, OutletBody>> {
     let cluster_id = format!("{:x}", net.options.cluster_id);
-    let mut stream = None;
+    let (mut stream, is_native) = (None, request.uri().path() == PATH);
     let mut response = match request.uri().path() {
         PATH if request.method() == Method::GET && tunnel::is_requested(request.headers()) => {
             match tunnel::respond(request.headers(), ip, &net, hang_up).await {
@@ -234,6 +235,9 @@ async fn respond(
         if let Ok(value) = HeaderValue::try_from(value) {
             headers.insert(HeaderName::from_static(name), value);
         }
+    }
+    if is_native {
+        headers.insert(compression::HEADER.0, HeaderValue::from_static(compression::HEADER.1));
     }
     if stream.is_some() {
         // nginx buffers responses by default.

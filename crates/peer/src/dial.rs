@@ -19,6 +19,7 @@ use http::header::{CONNECTION, HOST, UPGRADE};
 use http::request::{Builder, Request};
 use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream, Join, WriteHalf};
 
+use super::compression;
 use super::kind::Kind;
 use super::stream::{connect, look_up};
 use super::tunnel::{self, Inbound, OPEN_HEADER, RETURN_HEADER, Tunnels};
@@ -40,6 +41,11 @@ pub(crate) const REASON_BYTES_MAX: usize = 1 << 10;
 pub(super) type Channel = Either<Stream, Either<DuplexStream, Replaying>>;
 /// An upgraded connection that first returns the bytes that arrived with the response. Members never send any.
 type Replaying = Join<Box<dyn AsyncRead + Send + Unpin>, WriteHalf<Stream>>;
+
+pub(super) struct Dialled {
+    pub(super) channel: Channel,
+    pub(super) accepts_compression: bool,
+}
 
 /// The parameters of a dial and its upgrade request.
 #[derive(Clone)]
@@ -132,19 +138,21 @@ pub(super) async fn in_time(
     hello: &Hello,
     history: History,
     tunnels: &Tunnels,
-) -> Result<Channel, DialError> {
+) -> Result<Dialled, DialError> {
     let addresses = look_up(url).await?;
     let late = |_| DialError::Failed(io::ErrorKind::TimedOut.into());
-    if let Some(channel) =
+    if let Some(dialled) =
         within(hello.dial_timeout, upgrade(url, &addresses, hello, history)).await.map_err(late)??
     {
-        return Ok(channel);
+        return Ok(dialled);
     }
     let opening = async {
         let (id, outbound) = tunnels.expect(hello.to);
         let inbound = request_body(url, &addresses, hello, history, (OPEN_HEADER, id)).await?;
         let outbound = outbound.await.map_err(io::Error::other)?;
-        Ok(Either::Right(Either::Left(tunnel::join(inbound, outbound, hello.read_timeout))))
+        let accepts_compression = inbound.accepts_compression;
+        let channel = Either::Right(Either::Left(tunnel::join(inbound, outbound, hello.read_timeout)));
+        Ok(Dialled { channel, accepts_compression })
     };
     within(hello.dial_timeout, opening).await.map_err(late)?
 }
@@ -180,7 +188,7 @@ async fn upgrade(
     addresses: &[SocketAddr],
     hello: &Hello,
     history: History,
-) -> Result<Option<Channel>, DialError> {
+) -> Result<Option<Dialled>, DialError> {
     let Hello { tls, dial_timeout, write_timeout, .. } = hello;
     let stream = connect(url, addresses, tls.as_ref(), *dial_timeout, *write_timeout).await?;
     let mut connection = cetera_net::http::Connection::new(stream).await?;
@@ -193,10 +201,14 @@ async fn upgrade(
     match response.status {
         // An older release does not check the history of the messages that it receives.
         101 if named.is_none() && history.conflict_with(History::LEGACY).is_some() => Err(DialError::Foreign),
-        101 => Ok(Some(match connection.into_upgraded().await {
-            (stream, early) if early.is_empty() => Either::Left(stream),
-            (stream, early) => Either::Right(Either::Right(replaying(stream, early))),
-        })),
+        101 => {
+            let accepts_compression = response.header(compression::HEADER.0) == Some(compression::HEADER.1);
+            let channel = match connection.into_upgraded().await {
+                (stream, early) if early.is_empty() => Either::Left(stream),
+                (stream, early) => Either::Right(Either::Right(replaying(stream, early))),
+            };
+            Ok(Some(Dialled { channel, accepts_compression }))
+        }
         426 => Ok(None),
         // The response is a proxy's own, and does not say that the peer is down.
         400 | 403 | 405 | 500 | 501 if cluster_id.is_none() => Ok(None),
@@ -226,7 +238,8 @@ async fn request_body(
     let (head, mut inlet) = response.into_parts();
     let named = head.headers.get(HISTORY_HEADER).and_then(|value| History::parse(value.to_str().ok()?));
     if head.status == 200 && named.is_some() {
-        return Ok(Inbound { inlet, _connection: connection });
+        let accepts_compression = head.headers.get(compression::HEADER.0).is_some_and(|it| it == compression::HEADER.1);
+        return Ok(Inbound { inlet, accepts_compression, _connection: connection });
     }
     let reason = reason(hello, async || inlet.read().await);
     Err(rejection(head.status.as_u16(), head.headers.contains_key("x-etcd-cluster-id"), named, history, reason).await)

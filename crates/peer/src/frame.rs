@@ -3,10 +3,14 @@
 //! The encoder copies small data into one buffer and references large entries without copying. Decoded messages share
 //! the read buffer. An empty frame is a keepalive. An invalid frame closes the connection, because later frame
 //! boundaries cannot be trusted.
+//!
+//! The top bit of the length marks a compressed frame. Its body is a [`Block`], and consecutive blocks decode to a
+//! sequence of ordinary frames.
 
 use std::fmt;
 
 use cetera_proto::ceterapb::{DiskStatus, HistoryStamp, PeerMessage, peer_message::Body};
+use cetera_storage::compression::{Block, Decompressor};
 use cetera_storage::crc::{crc32c, crc32c_append};
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -18,6 +22,9 @@ pub const HEAD_BYTES: usize = 8;
 /// The maximum message size, as in etcd. Memory grows as bytes arrive, not with the declared length.
 pub const FRAME_BYTES_MAX: usize = 512 << 20;
 pub const ALIVE: [u8; HEAD_BYTES] = [0; HEAD_BYTES];
+/// The most bytes that one compressed frame decodes to.
+pub(crate) const BLOCK_BYTES_MAX: usize = 256 << 10;
+const COMPRESSED: usize = 1 << 31;
 /// Entries smaller than this are copied.
 const COPY_BYTES_MAX: usize = 4 << 10;
 const READ_BYTES: usize = 64 << 10;
@@ -40,6 +47,10 @@ pub struct Parcel {
     pub pieces: Vec<Bytes>,
     /// Their total length.
     pub bytes: usize,
+    /// The part of that length that is log entries.
+    pub entry_bytes: usize,
+    /// Whether it has a padded ping, which tests whether large packets get through, and so must not be compressed.
+    pub is_padded: bool,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +74,7 @@ impl Encoder {
         match message.body {
             Some(Body::Raft(raft)) => self.push_raft(message.from, message.to, message.history, message.disk, raft),
             _ => {
+                self.parcel.is_padded |= matches!(&message.body, Some(Body::BulkPing(it)) if !it.padding.is_empty());
                 let len = message.encoded_len();
                 self.frame(len, |arena, _| message.encode_raw(arena))
             }
@@ -80,6 +92,7 @@ impl Encoder {
         let entries = std::mem::take(&mut raft.entries);
         let lengths: Vec<usize> = entries.iter().map(prost::Message::encoded_len).collect();
         let of_entries: usize = lengths.iter().map(|len| field_len(*len)).sum();
+        self.parcel.entry_bytes += of_entries;
         let raft_len = raft.encoded_len() + of_entries;
         let history = history.map(|stamp| (stamp, stamp.encoded_len()));
         let history_len = history.map_or(0, |(_, len)| field_len(len));
@@ -195,10 +208,20 @@ pub fn whole(message: &impl prost::Message) -> Vec<u8> {
     out
 }
 
+/// Fills in the header of a compressed frame.
+pub(crate) fn seal_compressed(frame: &mut [u8]) {
+    let (head, body) = frame.split_at_mut(HEAD_BYTES);
+    head.copy_from_slice([(body.len() | COMPRESSED) as u32, crc32c(body)].map(u32::to_le_bytes).as_flattened());
+}
+
 #[derive(Debug)]
 pub struct Splitter {
     buffer: BytesMut,
     frame_bytes_max: usize,
+    /// Created for the first compressed frame. The splitter holds the decoded bytes.
+    decoded: Option<Box<(Decompressor, Splitter)>>,
+    /// The total size of the ordinary frames taken from `buffer`.
+    taken: u64,
 }
 
 impl Default for Splitter {
@@ -209,13 +232,15 @@ impl Default for Splitter {
 
 impl Splitter {
     pub fn new(frame_bytes_max: usize) -> Self {
-        Self { buffer: BytesMut::new(), frame_bytes_max }
+        Self { buffer: BytesMut::new(), frame_bytes_max, decoded: None, taken: 0 }
     }
 
     /// Returns the buffer to read into, with space reserved.
     pub fn space(&mut self) -> &mut BytesMut {
         let missing = match self.head() {
-            Some((len, _)) => (HEAD_BYTES + len.min(self.frame_bytes_max)).saturating_sub(self.buffer.len()),
+            Some((len, _)) => {
+                (HEAD_BYTES + (len & !COMPRESSED).min(self.frame_bytes_max)).saturating_sub(self.buffer.len())
+            }
             None => 0,
         };
         let wanted = missing.clamp(READ_BYTES, READ_BYTES_MAX);
@@ -225,14 +250,15 @@ impl Splitter {
         &mut self.buffer
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.buffer.len()
+    /// Returns the total uncompressed size of the frames that have been completed.
+    pub(crate) fn taken_bytes(&self) -> u64 {
+        self.taken + self.decoded.as_ref().map_or(0, |decoded| decoded.1.taken)
     }
 
     /// Returns the next complete message, skipping keepalives.
     #[allow(clippy::should_implement_trait, reason = "more bytes may arrive after `None`")]
     pub fn next(&mut self) -> Result<Option<PeerMessage>, FrameError> {
-        while let Some(body) = self.take()? {
+        while let Some(body) = self.take_decoded()? {
             if !body.is_empty() {
                 return PeerMessage::decode(body).map(Some).map_err(|_| FrameError::Malformed);
             }
@@ -240,11 +266,43 @@ impl Splitter {
         Ok(None)
     }
 
+    /// Like [`Splitter::take`], but decodes compressed frames, no more of them than the result needs.
+    fn take_decoded(&mut self) -> Result<Option<Bytes>, FrameError> {
+        loop {
+            let mut is_in_frame = false;
+            if let Some((_, decoded)) = self.decoded.as_deref_mut() {
+                match decoded.take()? {
+                    Some(body) => return Ok(Some(body)),
+                    None => is_in_frame = !decoded.buffer.is_empty(),
+                }
+            }
+            let Some((len, crc)) = self.head() else { return Ok(None) };
+            if len & COMPRESSED == 0 {
+                return if is_in_frame { Err(FrameError::Malformed) } else { self.take() };
+            }
+            let Some(body) = self.split(len & !COMPRESSED, 2 * BLOCK_BYTES_MAX, crc)? else { return Ok(None) };
+            let block =
+                Block::parse(&body).filter(|it| it.decoded_len <= BLOCK_BYTES_MAX).ok_or(FrameError::Malformed)?;
+            let new = || Box::new((Decompressor::default(), Splitter::new(self.frame_bytes_max)));
+            let (decompressor, decoded) = &mut **self.decoded.get_or_insert_with(new);
+            let buffer = decoded.space();
+            buffer.reserve(block.decoded_len);
+            decompressor.decompress(block, |piece| buffer.extend_from_slice(piece)).ok_or(FrameError::Checksum)?;
+        }
+    }
+
     /// Returns the body of the next complete frame. It is empty for a message whose fields are all zero, such as a
     /// snapshot's start position.
     pub fn take(&mut self) -> Result<Option<Bytes>, FrameError> {
         let Some((len, crc)) = self.head() else { return Ok(None) };
-        if len > self.frame_bytes_max {
+        let body = self.split(len, self.frame_bytes_max, crc)?;
+        self.taken += body.as_ref().map_or(0, |_| (HEAD_BYTES + len) as u64);
+        Ok(body)
+    }
+
+    /// Removes the first frame if it is complete, and returns its verified body.
+    fn split(&mut self, len: usize, len_max: usize, crc: u32) -> Result<Option<Bytes>, FrameError> {
+        if len > len_max {
             return Err(FrameError::TooLong(len));
         }
         if self.buffer.len() < HEAD_BYTES + len {
@@ -278,7 +336,7 @@ mod tests {
         assert_eq!(splitter.take(), Ok(Some(Bytes::new())));
         splitter.space().extend_from_slice(&ALIVE);
         assert_eq!(splitter.next(), Ok(None));
-        assert_eq!(splitter.len(), 0);
+        assert_eq!(splitter.buffer.len(), 0);
     }
 
     fn append(sizes: &[usize]) -> PeerMessage {

@@ -26,6 +26,7 @@
 
 mod accept;
 pub mod auto;
+mod compression;
 mod dial;
 mod facts;
 pub mod frame;

@@ -343,7 +343,7 @@ impl Net {
         let mut last = io::Error::new(io::ErrorKind::NotFound, "the peer has no known URL");
         for url in self.urls_of(to) {
             match dial::in_time(&url, &hello, self.history(), &self.tunnels).await {
-                Ok(stream) => return Ok(stream),
+                Ok(dialled) => return Ok(dialled.channel),
                 Err(error) => last = io::Error::other(error.to_string()),
             }
         }

@@ -17,6 +17,8 @@ use crate::outdated::is_client_request;
 
 /// How often the node hears of a frame that is still arriving.
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
+/// A delivery ends at this size. One read may decode to much more, which must wait for the node like unread data.
+const DELIVERY_BYTES: u64 = 2 << 20;
 
 /// Reads until the connection ends, pausing while the node applies backpressure. `lacks_auth` says that the
 /// sender's release may check no permissions.
@@ -24,16 +26,24 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, lacks_aut
     let mut splitter = Splitter::default();
     let counters = PEERS.of(from);
     let mut partial_since = None;
+    let mut bytes = 0;
     loop {
-        match within(net.options.read_timeout, io.read_buf(splitter.space())).await {
-            Err(_) => return End::Stalled,
-            Ok(Err(error)) => return End::Broken(error),
-            Ok(Ok(0)) => return End::Closed,
-            Ok(Ok(count)) => drop(counters.received_bytes.fetch_add(count as u64, Ordering::Relaxed)),
+        if bytes >= DELIVERY_BYTES {
+            tokio::task::yield_now().await;
+        } else {
+            match within(net.options.read_timeout, io.read_buf(splitter.space())).await {
+                Err(_) => return End::Stalled,
+                Ok(Err(error)) => return End::Broken(error),
+                Ok(Ok(0)) => return End::Closed,
+                Ok(Ok(count)) => drop(counters.received_bytes.fetch_add(count as u64, Ordering::Relaxed)),
+            }
         }
         let mut messages = Vec::new();
-        let before = splitter.len();
+        let before = splitter.taken_bytes();
         let end = loop {
+            if splitter.taken_bytes() - before >= DELIVERY_BYTES {
+                break None;
+            }
             match splitter.next() {
                 Ok(None) => break None,
                 Ok(Some(message)) if message.from == from && message.to == net.options.member_id => {
@@ -43,7 +53,8 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, lacks_aut
                 Err(error) => break Some(End::Nonsense(error.to_string())),
             }
         };
-        if splitter.len() < before {
+        bytes = splitter.taken_bytes() - before;
+        if bytes > 0 {
             partial_since = None;
         } else if partial_since.get_or_insert_with(Instant::now).elapsed() >= PROGRESS_EVERY {
             partial_since = Some(Instant::now());
@@ -53,7 +64,7 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, lacks_aut
             messages.retain(|message| !is_client_request(message));
         }
         if !messages.is_empty() {
-            net.deliver(messages, before - splitter.len()).await;
+            net.deliver(messages, bytes as usize).await;
         }
         if let Some(end) = end {
             return end;

@@ -53,6 +53,7 @@ impl Outbound {
 /// The response body that this member reads.
 pub(crate) struct Inbound {
     pub(crate) inlet: Inlet,
+    pub(crate) accepts_compression: bool,
     pub(crate) _connection: Connection,
 }
 

@@ -177,6 +177,7 @@ pub(crate) fn start_with(
         unarchived: config.backup.is_some().then(unarchived_at_start),
         patience: Patience::usual(config.election_ms, awaited_redials(config), config.backup.is_some()),
         quota_bytes: config.quota_bytes,
+        compression: config.compresses(),
         ..Start::default()
     };
     if let Some(entries) = test_override("CETERA_TEST_CATCH_UP_ENTRIES") {
@@ -401,7 +402,9 @@ fn log_recovery(report: &Report, dir: &Path) {
     if let Some(damage) = &report.corruption {
         log::error!(
             "this member's data is corrupt; it rejects requests until it is repaired from the leader",
-            "error" = damage
+            "error" = damage,
+            "hint" = "if every member logs this, none can be repaired; restore a backup, or stop one and run \
+                      `cetera util snapshot salvage` on its data directory"
         );
     }
     if let Some(forced) = &report.forced {

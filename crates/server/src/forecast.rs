@@ -12,6 +12,7 @@ use cetera_formats::printable;
 use cetera_mvcc::View;
 use cetera_node::Published;
 use cetera_node::auto::{Report, Topic, Warning};
+use cetera_storage::compression::Part;
 use cetera_storage::datadir;
 use cetera_storage::vfs::Vfs;
 
@@ -114,6 +115,8 @@ pub(crate) struct Forecaster {
     disks: [Trend; 2],
     /// [`Published::retained_log_bytes`] at the last sample.
     retained: u64,
+    /// The store's compression ratio at the last sample.
+    ratio: f64,
     /// The next baseline, and the size of the store when it was taken.
     next_baseline: Option<(Sizes, u64)>,
 }
@@ -136,6 +139,7 @@ impl Forecaster {
             live: Trend::default(),
             disks: Default::default(),
             retained: 0,
+            ratio: 1.0,
             next_baseline: None,
         }
     }
@@ -143,6 +147,7 @@ impl Forecaster {
     /// Takes a sample at `now`, and updates `forecast`.
     pub(crate) fn sample(&mut self, published: &Published, now: Duration, forecast: &Forecast) {
         let (bytes, history) = (published.db_bytes, history_bytes(published));
+        self.ratio = published.compression.totals(Part::Store).ratio().unwrap_or(1.0);
         self.store.record(now, bytes as i64);
         self.live.record(now, (bytes - history) as i64);
         let history_percent = (100 * history / bytes.max(1)) as u32;
@@ -150,6 +155,7 @@ impl Forecaster {
         let quota = quota.and_then(|quota| self.quota_warning(quota, bytes, history));
         let warnings =
             quota.into_iter().chain(self.disk_warning(now, published.retained_log_bytes, 2 * history > bytes));
+        let warnings = warnings.chain(self.restore_warning(published));
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();
         let is_filling = !published.alarms.is_empty() || warnings.iter().any(Warning::is_of_keys);
         forecast.lock().warnings = warnings;
@@ -181,6 +187,15 @@ impl Forecaster {
         (seconds_left.is_some() || is_nearly_full).then_some(warning)
     }
 
+    /// Warns if compression has let the store outgrow the space that a restore on this disk would have.
+    fn restore_warning(&self, published: &Published) -> Option<Warning> {
+        let saved = Some(published.view.saved_bytes()).filter(|saved| *saved > self.reserve_bytes)?;
+        // An automatic restore also keeps its source on this disk.
+        let needed = saved + if crate::metrics::backup_flags().1 { published.db_bytes } else { 0 };
+        let is_short = self.vfs.free_bytes(&self.dirs[1]).is_ok_and(|free| free < needed);
+        is_short.then(|| Warning { topic: Topic::Restore.into(), ..Warning::default() })
+    }
+
     /// Samples the disks. Files are allocated in large steps, so close to the reserve, the warning does not depend on
     /// steady growth. The `retained` log counts as free space.
     fn disk_warning(&mut self, now: Duration, retained: u64, is_history: bool) -> Option<Warning> {
@@ -201,12 +216,13 @@ impl Forecaster {
             (outlook.is_some() || is_nearly_full).then_some(outlook)
         });
         let outlook = disks.min_by_key(|outlook| outlook.as_ref().map_or(Duration::MAX, |it| it.time_left))?;
+        let stored_growth = |period| (self.store.growth(period) as f64 / self.ratio) as i64;
         Some(Warning {
             topic: Topic::Disk.into(),
             seconds_left: outlook.as_ref().map(|it| it.time_left.as_secs() as i64),
             // The write-ahead log has a second copy of recent writes, and files are allocated ahead of them.
             is_store: outlook
-                .is_some_and(|it| 4 * self.store.growth(it.period) + if is_growing { reserve } else { 0 } >= it.growth),
+                .is_some_and(|it| 4 * stored_growth(it.period) + if is_growing { reserve } else { 0 } >= it.growth),
             is_history,
             ..Warning::default()
         })

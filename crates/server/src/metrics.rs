@@ -5,6 +5,7 @@ mod applies;
 #[cfg(feature = "backup")]
 pub(crate) mod backup;
 pub(crate) mod clients;
+mod compression;
 mod count;
 mod durations;
 pub(crate) mod front;
@@ -249,6 +250,7 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: 
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     server::render(&mut out, published, quota_bytes, metrics);
     migration::render(&mut out, published);
+    compression::render(&mut out, &published.compression);
     #[cfg(feature = "backup")]
     backup::render(&mut out);
     let out = &mut out;

@@ -4,6 +4,7 @@
 //! server's version, polling stops unless a downgrade or a higher feature level is requested. While the cluster
 //! is migrating from etcd, both stay as they are.
 
+mod compression;
 mod decide;
 mod support;
 
@@ -63,6 +64,7 @@ impl Monitor {
         // The term of the last decision, and when the next is due.
         let mut decided = (0, Instant::now());
         let mut next_upgrade = Instant::now() + DECIDE_INTERVAL;
+        let mut compression = compression::Enabler::default();
         while !self.proposer.node.has_ended() {
             let published = self.proposer.node.published();
             self.log_change(&published);
@@ -83,6 +85,7 @@ impl Monitor {
                 // Clients wait for the first decision.
                 self.proposer.node.wait_for_change(POLL_INTERVAL);
             } else {
+                compression.poll(&self.proposer);
                 self.proposer.node.wait_for_end(if is_settled { SETTLED_POLL_INTERVAL } else { POLL_INTERVAL });
             }
         }

@@ -54,16 +54,19 @@ pub struct DowngradeInfo {
 /// - Level 2 means that every member applies auth requests.
 /// - Level 3 means that a permission with an empty key grants nothing, also in a cluster that etcd did not start.
 /// - Level 4 means that every member stores and enforces limits on prefixes and clients.
+/// - Level 5 means that every member reads compressed segments, which snapshots may then contain.
 ///
 /// A member stops at an entry that it does not understand, so a new kind of entry, or a new meaning for one, needs the
 /// next level.
-pub const KNOWN_FEATURE_LEVEL: u64 = 4;
+pub const KNOWN_FEATURE_LEVEL: u64 = 5;
 /// The lowest feature level at which users and roles may be changed.
 pub const AUTH_FEATURE_LEVEL: u64 = 2;
 /// The feature level that a restored cluster needs if it has a permission with an empty key.
 pub const EMPTY_KEY_FEATURE_LEVEL: u64 = 3;
 /// The lowest feature level at which limits may exist.
 pub const LIMITS_FEATURE_LEVEL: u64 = 4;
+/// The lowest feature level at which a member may compress.
+pub const COMPRESSION_FEATURE_LEVEL: u64 = 5;
 
 #[cfg(test)]
 mod tests {

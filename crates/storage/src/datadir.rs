@@ -20,11 +20,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use self::occupied::{find_data, find_neighbor, is_wal_file, pin};
-use crate::vfs::{Lock, Vfs, list_if_present, replace_file};
+use crate::vfs::{Lock, Vfs, list_if_present, read_file, replace_file};
 use crate::wal::SEGMENT_MAGIC;
 
-/// The format that this release writes.
+/// The format of a new directory.
 pub const FORMAT: u32 = 1;
+/// The format of a directory that may hold compressed data, and the newest that this release reads.
+pub const COMPRESSED_FORMAT: u32 = 2;
 /// Name of the file in `member` that records the format.
 pub const FORMAT_FILE: &str = "format";
 /// Name of the lock file, in `member` and in the directory of the write-ahead log.
@@ -75,7 +77,8 @@ impl fmt::Display for DataDirError {
             Self::Locked(dir) => write!(f, "{}: another process is using this data directory", dir.display()),
             Self::NewerFormat { dir, format } => write!(
                 f,
-                "{}: data format {format} is newer than the supported format {FORMAT}; use the version that wrote it",
+                "{}: data format {format} is newer than the supported format {COMPRESSED_FORMAT}; use the version that \
+                 wrote it",
                 dir.display()
             ),
             Self::UnfinishedRestore(path) => write!(
@@ -290,7 +293,7 @@ fn reject_foreign(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<(), DataDi
 /// Returns whether `member` has a valid format file. Errors name the data directory `dir`.
 ///
 /// # Errors
-/// The format is newer than [`FORMAT`], or the file belongs to another program.
+/// The format is newer than [`COMPRESSED_FORMAT`], or the file belongs to another program.
 pub fn check_format(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<bool, DataDirError> {
     let path = member.join(FORMAT_FILE);
     let file = match vfs.open_read_only(&path) {
@@ -302,7 +305,7 @@ pub fn check_format(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<bool, Da
     let count = file.read_at(&mut buffer, 0).map_err(io_error(&path))?;
     let text = String::from_utf8_lossy(&buffer[..count]).trim().to_owned();
     match text.strip_prefix("cetera ").and_then(|number| number.parse::<u32>().ok()) {
-        Some(format) if format > FORMAT => Err(DataDirError::NewerFormat { dir: dir.to_owned(), format }),
+        Some(format) if format > COMPRESSED_FORMAT => Err(DataDirError::NewerFormat { dir: dir.to_owned(), format }),
         Some(_) => Ok(true),
         // The format file is corrupt, but the log shows that the directory is Cetera's.
         None if holds_our_log(vfs, member) => Ok(false),
@@ -319,6 +322,22 @@ fn holds_our_log(vfs: &dyn Vfs, member: &Path) -> bool {
         read.is_ok_and(|count| count == magic.len()) && magic == *SEGMENT_MAGIC
     };
     vfs.list(&dir).is_ok_and(|names| names.iter().filter(|name| is_wal_file(name)).any(is_ours))
+}
+
+/// Durably raises the format of `member` to [`COMPRESSED_FORMAT`], so that older releases refuse the directory.
+///
+/// This changes one byte in place, so concurrent calls are safe. A later call only syncs, and needs no free space.
+pub fn allow_compression(vfs: &dyn Vfs, member: &Path) -> Result<(), DataDirError> {
+    let (path, text) = (member.join(FORMAT_FILE), format!("cetera {COMPRESSED_FORMAT}\n"));
+    let write = || {
+        let file = vfs.open(&path)?;
+        if read_file(vfs, &path)?.as_deref() != Some(text.as_bytes()) {
+            file.write_at(&[text.as_bytes()], 0)?;
+            file.set_len(text.len() as u64)?;
+        }
+        file.sync_data()
+    };
+    write().map_err(io_error(&path))
 }
 
 /// Durably creates the format file in `member`.
@@ -363,8 +382,8 @@ mod tests {
         let vfs = MemoryVfs::new();
         drop(open(&vfs).unwrap());
         let file = vfs.open(Path::new("/data/member/format")).unwrap();
-        file.write_at(&[b"cetera 2\n"], 0).unwrap();
-        assert!(matches!(open(&vfs), Err(DataDirError::NewerFormat { format: 2, .. })));
+        file.write_at(&[b"cetera 3\n"], 0).unwrap();
+        assert!(matches!(open(&vfs), Err(DataDirError::NewerFormat { format: 3, .. })));
     }
 
     #[test]

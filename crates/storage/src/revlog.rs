@@ -3,7 +3,7 @@
 //!
 //! One writer ([`RevLog`]) appends and flushes, and any number of readers ([`LogReader`]) read the flushed records.
 //! Point reads use a [`Location`] from the key index; history scans use revision order. Every read verifies the
-//! record's checksum.
+//! record's checksum. Records may be stored compressed, which readers do not notice.
 //!
 //! # Durability
 //!
@@ -25,7 +25,9 @@
 //! revision order. Records are never modified in place.
 
 mod cold;
+mod compressed;
 mod deferred;
+mod encoder;
 mod error;
 mod manifest;
 mod open;
@@ -60,20 +62,22 @@ pub use self::{
     record::{Location, RECORD_HEADER, Record},
     relocation::{Moved, Relocation},
     rewrite::{IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RemoveJob, RewriteDone, RewritePlan},
-    salvage::scan_segment,
+    salvage::{Salvaged, read_record, salvage_segment, scan_segment},
     segment::SegmentInfo,
     sync::SyncJob,
 };
 use self::{
+    compressed::Contents,
     deferred::DeferredFile,
+    encoder::Encoder,
     pending::{Pending, SparseCursor},
-    record::Parsed,
     rewrite::{Conditions, RetiredSegment},
     segment::{Growth, SEGMENT_HEADER, Segment},
     sync::SyncState,
     table::Table,
 };
 use crate::{
+    compression::{Compression, Part},
     revision::Revision,
     vfs::{File, Vfs},
 };
@@ -151,6 +155,8 @@ pub struct RevLog {
     live_bytes: u64,
     /// The conditions under which no rewrite was worthwhile, unless records have been released since.
     futile: Option<Conditions>,
+    compression: Compression,
+    encoder: Encoder,
 }
 
 struct Active {
@@ -180,6 +186,11 @@ impl RevLog {
         open::open(vfs, dir, options, manifest)
     }
 
+    /// Makes appends and rewrites compress their records while `compression` is active.
+    pub fn set_compression(&mut self, compression: Compression) {
+        self.compression = compression;
+    }
+
     /// Appends a record to the pending buffer. Revisions must strictly increase. This never fails: the next
     /// [`RevLog::flush`] reports a full disk. Tries to flush first if [`MAX_PENDING_BYTES`] are pending.
     pub fn append(&mut self, revision: Revision, tombstone: bool, payload: &[&[u8]]) -> Location {
@@ -195,30 +206,44 @@ impl RevLog {
                 let _ = self.write_job().run();
             }
         }
-        let active = match &mut self.active {
-            Some(active) if active.position + size <= active.limit => active,
-            active => active.insert({
+        let compresses = self.compression.is_active();
+        let mut plan = |pending: &Pending, active: &Active| {
+            let raw = Location::raw(active.id, active.position as u32, len as u32);
+            match payload {
+                [payload] if compresses && !tombstone => {
+                    self.encoder.plan(contents(&self.table, pending, active.id), raw, revision, payload)
+                }
+                _ => raw,
+            }
+        };
+        let (location, active) = match self.active.as_mut().map(|active| (plan(&self.pending, active), active)) {
+            Some((location, active)) if location.end() <= active.limit => (location, active),
+            _ => {
                 let id = self.next_id.fetch_add(1, Ordering::Relaxed);
                 let length = self.options.segment_bytes.max(SEGMENT_HEADER + size);
                 self.pending.begin(id, SEGMENT_HEADER, Some(length), revision);
                 self.sparse.restart();
-                Active { id, position: SEGMENT_HEADER, limit: length }
-            }),
+                let active = self.active.insert(Active { id, position: SEGMENT_HEADER, limit: length });
+                (plan(&self.pending, active), active)
+            }
         };
         if self.pending.is_empty() {
             self.pending.begin(active.id, active.position, None, revision);
         }
-        let offset = active.position;
-        record::encode(&mut self.pending.buffer, revision, tombstone, payload);
-        active.position += size;
+        self.encoder.write(&mut self.pending.buffer, location, revision, tombstone, payload);
+        active.position = location.end();
         let chunk = self.pending.chunks.last_mut().expect("a chunk was started above");
         assert_eq!(chunk.segment, active.id, "pending chunk belongs to another segment");
         chunk.last = revision;
         chunk.live += size;
         self.live_bytes += size;
-        self.sparse.visit(revision, offset, &mut chunk.sparse);
+        if compresses {
+            chunk.saved += location.saved_bytes();
+            self.compression.count(Part::Store, size, location.stored_bytes());
+        }
+        self.sparse.visit(revision, location.offset.into(), &mut chunk.sparse);
         self.appended = revision;
-        Location { segment: active.id, offset: offset as u32, len: len as u32 }
+        location
     }
 
     /// Writes the pending records, with one vectored write per segment, and makes them visible to new
@@ -268,7 +293,8 @@ impl RevLog {
         .map_err(LogError::io(&name, "write"))?;
 
         let chunk = &mut self.pending.chunks[at];
-        let growth = Growth { end, last: chunk.last, live: chunk.live, sparse: std::mem::take(&mut chunk.sparse) };
+        let sparse = std::mem::take(&mut chunk.sparse);
+        let growth = Growth { end, last: chunk.last, live: chunk.live, saved: chunk.saved, sparse };
         match (existing, chunk.file.take()) {
             (Some(segment), _) => segment.grow(growth),
             (None, file) => {
@@ -336,13 +362,13 @@ impl RevLog {
     /// writes.
     #[inline]
     pub fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError> {
-        if !self.pending.is_empty()
-            && let Some(bytes) = self.pending.get(location)
-        {
-            return match record::parse(bytes) {
-                Parsed::Record(record) => Ok(f(record)),
-                _ => Err(self.corrupt(location)),
-            };
+        if self.pending.of(location.segment).is_some_and(|(start, _)| u64::from(location.offset) >= start) {
+            let read = contents(&self.table, &self.pending, location.segment).read(location, f);
+            // A pending delta's frame may be in the file.
+            return read.map_err(|fault| match self.table.get(location.segment) {
+                Some(segment) => segment.error(fault),
+                None => self.corrupt(location),
+            });
         }
         match self.table.get(location.segment) {
             Some(segment) => segment.read(location, f),
@@ -359,12 +385,13 @@ impl RevLog {
             && let Some(chunk) = self.pending.chunk_of(location)
         {
             chunk.live = chunk.live.checked_sub(bytes).expect("released bytes do not exceed pending bytes");
+            chunk.saved -= location.saved_bytes();
             self.live_bytes -= bytes;
         } else if let Some(segment) = self.table.get(location.segment) {
             if !self.table.retired.iter().any(|retired| Arc::ptr_eq(retired, segment)) {
                 self.live_bytes -= bytes.min(segment.live());
             }
-            segment.release(bytes);
+            segment.release(location);
             self.futile = None;
         }
     }
@@ -373,11 +400,11 @@ impl RevLog {
     /// records that became garbage while a rewrite was being installed.
     pub fn recount_live(&mut self, locations: impl IntoIterator<Item = Location>) {
         for segment in &self.table.segments {
-            segment.set_live(0);
+            segment.clear_live();
         }
         for location in locations {
             if let Some(segment) = self.table.get(location.segment) {
-                segment.add_live(location.record_bytes());
+                segment.add_live(location);
             }
         }
         (self.live_bytes, self.futile) = (self.count_live_bytes(), None);
@@ -421,10 +448,12 @@ impl RevLog {
         self.options
     }
 
-    /// Returns the total size of the segments that lie wholly between two main revisions.
+    /// Returns the total size of the segments that lie wholly between two main revisions, counting their live
+    /// records uncompressed.
     pub fn bytes_between(&self, first: i64, last: i64) -> u64 {
         let pairs = self.table.segments.windows(2);
-        pairs.filter(|pair| first <= pair[0].first.main && pair[1].first.main <= last).map(|pair| pair[0].end()).sum()
+        let between = pairs.filter(|pair| first <= pair[0].first.main && pair[1].first.main <= last);
+        between.map(|pair| pair[0].end() + pair[0].saved()).sum()
     }
 
     /// Returns whether a reader on any thread has found a corrupt record.
@@ -432,7 +461,7 @@ impl RevLog {
         self.table.segments.iter().chain(&self.table.retired).any(|segment| segment.is_corrupt())
     }
 
-    /// Returns the total size of the unreleased records, including pending ones.
+    /// Returns the total uncompressed size of the unreleased records, including pending ones.
     pub fn live_bytes(&self) -> u64 {
         debug_assert_eq!(self.live_bytes, self.count_live_bytes());
         self.live_bytes
@@ -446,4 +475,10 @@ impl RevLog {
     fn corrupt(&self, location: Location) -> LogError {
         LogError::Corrupt { file: segment::file_name(location.segment), offset: u64::from(location.offset) }
     }
+}
+
+/// Returns the contents of segment `id`, including its pending records.
+fn contents<'a>(table: &'a Table, pending: &'a Pending, id: u32) -> Contents<'a> {
+    let (start, buffer) = pending.of(id).unwrap_or((u64::MAX, &[]));
+    Contents { file: table.get(id).map(|segment| segment.file.as_ref()), start, buffer }
 }

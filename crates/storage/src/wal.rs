@@ -54,10 +54,12 @@
 //! 16 offset of this batch in its segment u32 | 20 payload length u32 | 24 epoch u32 | 28 CRC of the previous batch u32
 //! | 32 claim: sequence u64 | 40 claim: offset u32 | 44 number of entries u32 | 48 last index of the log before this
 //! batch u64 | 56 hard state length + 1 u32, 0 = none | 60 flags u32: 1 = opens an epoch, 2 = first in its segment, 4 =
-//! the log restarts.
+//! the log restarts, 8 = compressed.
 //!
 //! Batch payload: with flag 4, the index after which the log restarts (u64); the hard state; then, for each entry,
-//! index u64 | term u64 | length u32 | data. Zero padding to a multiple of 8 follows.
+//! index u64 | term u64 | length u32 | data. With flag 8, the entries have no data, and are followed by the offset of
+//! the first batch of the stream (u32) and a [`Block`](crate::compression::Block) with the data of all of them. Zero
+//! padding to a multiple of 8 follows.
 
 mod format;
 mod inspect;
@@ -65,6 +67,7 @@ mod prepare;
 mod reader;
 mod recover;
 mod segment;
+mod stream;
 
 use std::{
     collections::VecDeque,
@@ -82,12 +85,14 @@ use self::{
     reader::Map,
     recover::{Access, Recovery},
     segment::{Fill, Segment, Spare},
+    stream::StreamWriter,
 };
 pub use self::{
     inspect::{WalContents, WalIdentity},
     prepare::{PrepareJob, Prepared},
     reader::WalReader,
 };
+use crate::compression::{Compression, Part};
 use crate::vfs::Vfs;
 
 /// Maximum number of released segments kept for reuse, unless [`Wal::release_keeping`] asks for more.
@@ -290,6 +295,8 @@ pub struct Wal {
     /// Whether the last I/O error of a write or sync was a full disk.
     failed_when_full: bool,
     reader: WalReader,
+    compression: Compression,
+    stream: StreamWriter,
 }
 
 impl Wal {
@@ -326,7 +333,7 @@ impl Wal {
             last_index: 0,
             flags: FLAG_OPEN | FLAG_FIRST,
         };
-        let first = Encoded::new(batch, salt, None, None, &[]);
+        let first = Encoded::new(batch, salt, None, None, &[], None);
         let file = Spare::create(&*vfs, dir, 1, options.segment_bytes, Fill::Zeros(&mut || {}))?;
         // Write the first batch before the rename, so that a named first segment is always a complete log.
         let segment = file.into_segment(&*vfs, dir, &header, Some(&first))?;
@@ -353,6 +360,8 @@ impl Wal {
             last_state: None,
             failed: false,
             failed_when_full: false,
+            compression: Compression::default(),
+            stream: StreamWriter::default(),
         })
     }
 
@@ -384,12 +393,24 @@ impl Wal {
             last_state: state.clone(),
             failed: false,
             failed_when_full: false,
+            compression: Compression::default(),
+            stream: StreamWriter::default(),
             reader: WalReader::new(map),
         };
         wal.clean(strays)?;
         wal.rewrite_unclaimed(end)?;
         wal.open_epoch()?;
         Ok((wal, Recovered { metadata, state, torn }))
+    }
+
+    /// Makes appends compress their entries while `compression` is active.
+    pub fn set_compression(&mut self, compression: Compression) {
+        self.compression = compression;
+    }
+
+    /// Returns a counter of the bytes that compression has saved.
+    pub fn saved_bytes(&self) -> u64 {
+        self.reader.map().saved
     }
 
     /// Appends a batch with one vectored write. It is not durable until [`Wal::sync`]. An empty batch is ignored.
@@ -422,9 +443,22 @@ impl Wal {
             format::payload_bytes(batch.restart, batch.state.as_ref().or(self.last_state.as_ref()), &batch.entries);
         let bytes = BATCH_HEADER_BYTES + payload.next_multiple_of(format::ALIGN);
         self.ensure_capacity(bytes, self.open_reserve())?;
-        let encoded = self.encode(batch.restart, &batch.entries, batch.state.as_ref(), 0);
         let at = Position { sequence: self.active().sequence, offset: self.active().end };
-        self.write(&encoded, steps)?;
+        let compresses = self.compression.is_active() && !batch.entries.is_empty();
+        let data_bytes: u64 = batch.entries.iter().map(|entry| entry.data.len() as u64).sum();
+        let mut compressed = compresses.then(|| self.stream.compress(at, &batch.entries)).flatten();
+        // Data that grew slightly stays in the stream if it fits, because a new stream would lose the history.
+        let room = (self.remaining_bytes() + data_bytes).saturating_sub(bytes + format::ALIGN);
+        if compressed.take_if(|data| data.len() as u64 > room).is_some() {
+            self.stream.end();
+        }
+        let stored_bytes = compressed.as_ref().map_or(data_bytes, |data| data.len() as u64);
+        let encoded = self.encode(batch, compressed, 0);
+        self.write(&encoded, steps).inspect_err(|_| self.stream.end())?;
+        if compresses {
+            let written = encoded.end() - at.offset;
+            self.compression.count(Part::Wal, written + data_bytes - stored_bytes, written);
+        }
         self.last_index = last;
         if let Some(index) = batch.restart {
             // Entries above the restart index are invalid, so they must not keep a segment from being released.
@@ -436,7 +470,7 @@ impl Wal {
             active.highest_index = active.highest_index.max(last.index);
         }
         let entries = batch.entries.iter().map(|entry| (entry.index, entry.term));
-        self.reader.map().append(at, encoded.end(), entries);
+        self.reader.map().append(at, encoded.end(), data_bytes.saturating_sub(stored_bytes), entries);
         if batch.state.is_some() {
             self.last_state = batch.state.clone();
         }
@@ -687,7 +721,7 @@ impl Wal {
         self.vfs.remove(&segment.path).map_err(WalError::io("remove", &segment.path))
     }
 
-    fn encode(&self, restart: Option<u64>, entries: &[WalEntry], state: Option<&Bytes>, flags: u32) -> Encoded {
+    fn encode(&self, batch: &WalBatch, compressed: Option<Vec<u8>>, flags: u32) -> Encoded {
         let active = self.active();
         let first = active.end == header_bytes(&self.metadata);
         let header = BatchHeader {
@@ -699,8 +733,8 @@ impl Wal {
             last_index: self.last_index,
             flags: flags | if first { FLAG_FIRST } else { 0 },
         };
-        let state = if first { state.or(self.last_state.as_ref()) } else { state };
-        Encoded::new(header, self.salt, restart, state, entries)
+        let state = batch.state.as_ref().or(self.last_state.as_ref().filter(|_| first));
+        Encoded::new(header, self.salt, batch.restart, state, &batch.entries, compressed)
     }
 
     fn write(&mut self, batch: &Encoded, steps: Steps) -> Result<(), WalError> {
@@ -783,7 +817,7 @@ impl Wal {
     /// log.
     fn open_epoch(&mut self) -> Result<(), WalError> {
         self.ensure_capacity(BATCH_HEADER_BYTES, 0)?;
-        let encoded = self.encode(None, &[], None, FLAG_OPEN);
+        let encoded = self.encode(&WalBatch::default(), None, FLAG_OPEN);
         self.write(&encoded, Steps::Two)?;
         self.sync()
     }
@@ -798,6 +832,8 @@ fn check_options(options: &WalOptions, metadata: &Bytes) {
     );
 }
 
+#[cfg(test)]
+mod compression_tests;
 #[cfg(test)]
 mod crash_tests;
 #[cfg(test)]

@@ -121,3 +121,19 @@ fn status_leads_through_a_rolling_migration_and_finalize_ends_it() {
     assert_eq!(succeed(&cluster.members[0], &["finalize"])["changed"], true);
     assert_eq!(succeed(&cluster.members[0], &["status", "--wait"])["finalized"], true);
 }
+
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn compression_starts_only_after_the_migration_is_finalized() {
+    let mut cluster = Cluster::start(Etcd, 1, &FAST);
+    let member = &mut cluster.members[0];
+    member.client().put("a", "b").unwrap();
+    member.stop();
+    member.launch.flags.push("--compression=on".to_owned());
+    member.start(Cetera);
+    member.await_ready();
+    assert_eq!(succeed(member, &["status", "--wait"])["finalized"], false);
+    assert!(member.http_get("/cetera/status").unwrap().contains("compression once the migration is finalized"));
+    assert_eq!(succeed(member, &["finalize"])["changed"], true);
+    member.await_log("started compression");
+}

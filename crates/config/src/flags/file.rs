@@ -194,6 +194,7 @@ fn text_of(key: &str, kind: Kind, value: &Node) -> Result<String, String> {
             let word = Node::Plain(value.text()?.to_ascii_lowercase());
             word.boolean().map(|on| on.to_string())
         }),
+        Kind::Choice(["on", "off", ..]) => value.boolean().map(|on| if on { "on" } else { "off" }.to_owned()),
         Kind::Int | Kind::Uint | Kind::Size => value.number(),
         // As in Go, a number counts nanoseconds.
         Kind::Duration => value.number().filter(|nanos| !nanos.contains('.')).map(|nanos| format!("{nanos}ns")),

@@ -28,7 +28,7 @@ The flags of the [command-line tools](command-line.md) and [proxies](../operatio
 ";
 
 /// The guide that explains a flag, by the start of its name. The first match applies.
-const GUIDES: [(&str, &str); 29] = [
+const GUIDES: [(&str, &str); 30] = [
     (
         "allow-managed-data-dir",
         "[Migrating from etcd](../operations/from-etcd.md#tools-that-delete-the-data-directory)",
@@ -41,6 +41,7 @@ const GUIDES: [(&str, &str); 29] = [
     ("cert-file", "[TLS](../operations/tls.md)"),
     ("client-cert-auth", "[TLS](../operations/tls.md)"),
     ("compact-when-full", "[Compaction](../operations/compaction.md#when-the-quota-is-used-up)"),
+    ("compression", "[Compression](../operations/compression.md)"),
     ("console", "[Web console](../getting-started/console.md)"),
     ("force-new-cluster", "[Recovery](../operations/recovery.md)"),
     ("initial-cluster-replaces", "[Managing members manually](../operations/manual-membership.md#bootstrap-a-cluster)"),

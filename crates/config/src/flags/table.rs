@@ -394,6 +394,14 @@ pub const SECTIONS: &[Section] = &[
                 "Compact the oldest history when the quota is nearly used up, whatever the retention.",
             ),
             flag(
+                "compression",
+                // Helm and other YAML tools turn an unquoted `on` into `true`.
+                Choice(&["on", "off", "true", "false"]),
+                "off",
+                "Compress the values that this member stores and sends to other members. Once any member has started \
+                 to, older releases cannot run in the cluster.",
+            ),
+            flag(
                 "nospace-alarm-clears",
                 Bool,
                 "true",

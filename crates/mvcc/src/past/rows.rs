@@ -1,8 +1,8 @@
 //! Packs a short sequence of revisions into fixed-size rows.
 //!
 //! Each field is as many bytes wide as its largest value in the sequence needs, which is zero if all values are zero.
-//! A typical row takes 11 to 17 bytes. A value that does not fit widens its field in all rows, so every value is
-//! representable.
+//! A typical row takes 11 to 17 bytes, or 8 more with compression. A value that does not fit widens its field in all
+//! rows, so every value is representable.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use super::KeyRevision;
 
 const CACHE_LINE_BYTES: usize = 64;
 const FIELDS: usize = 7;
-/// The greatest offset of a field in a row: four fields of 32 bits and two of 64 bits precede the last one.
-const OFFSET_MAX: usize = 32;
+/// The greatest offset of a field in a row: two fields of 32 bits and four of 64 bits precede the last one.
+const OFFSET_MAX: usize = 40;
 /// Number of bytes that follow the last row, so that every field can be loaded as a full word.
 const PADDING: usize = OFFSET_MAX + 8;
 /// The mask for each field width. The length is a power of two so that indexing needs no bounds check.
@@ -67,7 +67,7 @@ impl Rows {
             modified: Revision::new(main, field(0) as i64),
             created: if version == 0 { 0 } else { main.wrapping_sub(field(6) as i64) },
             version,
-            location: Location { segment: field(1) as u32, offset: field(2) as u32, len: field(3) as u32 },
+            location: Location::from_words([field(1), field(2), field(3)]),
         }
     }
 
@@ -159,8 +159,9 @@ impl Layout {
 /// a create revision.
 #[inline]
 fn fields(revision: &KeyRevision) -> [u64; FIELDS] {
-    let KeyRevision { modified, created, version, location: Location { segment, offset, len } } = *revision;
+    let KeyRevision { modified, created, version, location } = *revision;
+    let [segment, offsets, lengths] = location.to_words();
     assert!(u32::try_from(modified.sub).is_ok() && (version != 0 || created == 0), "invalid revision {revision:?}");
     let age = if version == 0 { 0 } else { modified.main.wrapping_sub(created) };
-    [modified.sub as u64, segment.into(), offset.into(), len.into(), modified.main as u64, version as u64, age as u64]
+    [modified.sub as u64, segment, offsets, lengths, modified.main as u64, version as u64, age as u64]
 }

@@ -5,7 +5,7 @@ use cetera_rng::Rng;
 use super::*;
 
 fn revision(main: i64, sub: i64) -> KeyRevision {
-    let location = Location { segment: main as u32 / 7, offset: main as u32, len: main as u32 % 100 };
+    let location = Location::raw(main as u32 / 7, main as u32, main as u32 % 100);
     let created = if main % 10 == 0 { 0 } else { main - main % 10 };
     KeyRevision { modified: Revision::new(main, sub), created, version: main % 10, location }
 }
@@ -34,7 +34,7 @@ fn rows_hold_values_of_every_width() {
                 // Half of the values are the greatest of their width.
                 let [main, sub, created, version, segment, offset, len] =
                     bits.map(|bits| (rng.next_u64() | rng.below(2).wrapping_neg()).unbounded_shr(64 - bits));
-                let location = Location { segment: segment as u32, offset: offset as u32, len: len as u32 };
+                let location = Location::raw(segment as u32, offset as u32, len as u32);
                 let modified = Revision::new(main as i64, i64::from(sub as u32));
                 let created = if version == 0 { 0 } else { created as i64 };
                 KeyRevision { modified, created, version: version as i64, location }

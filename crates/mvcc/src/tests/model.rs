@@ -9,6 +9,7 @@ use bytes::BytesMut;
 use cetera_proto::{etcdserverpb::RangeResponse, mvccpb};
 use cetera_rng::Rng;
 use cetera_storage::{
+    compression::{Compression, Part},
     revlog::{LogManifest, RevLog, RevLogOptions, RewriteDone},
     vfs::{MemoryVfs, Vfs},
 };
@@ -256,18 +257,24 @@ struct World {
     rewrite: Option<RewriteDone>,
     pinned: Option<(View, Model)>,
     coverage: Coverage,
+    /// If it is requested, values are longer, and each restart decides whether it is active.
+    compression: Compression,
 }
 
 impl World {
-    fn new(seed: u64) -> World {
+    fn new(seed: u64, compresses: bool) -> World {
         let mut random = Rng::new(seed);
         let vfs = MemoryVfs::new();
         let options = RevLogOptions { segment_bytes: 200 + random.below(800) };
         let disk: Arc<dyn Vfs> = Arc::new(vfs.clone());
         disk.create_dir_all(Path::new("log")).unwrap();
         disk.sync_dir(Path::new("")).unwrap();
-        let store = Store::create(RevLog::create(disk, Path::new("log"), options).unwrap());
+        let mut store = Store::create(RevLog::create(disk, Path::new("log"), options).unwrap());
+        let compression = Compression::new(compresses);
+        compression.permit(true);
+        store.log.set_compression(compression.clone());
         World {
+            compression,
             random,
             vfs,
             options,
@@ -313,7 +320,10 @@ impl World {
                     continue;
                 }
                 let len = [0, 1, 20, 90][self.random.below(4) as usize];
-                let value = vec![b'a' + self.random.below(26) as u8; len];
+                let mut value = vec![b'a' + self.random.below(26) as u8; len];
+                if self.compression.is_requested() {
+                    value.extend((b'0'..b'z').cycle().take(240));
+                }
                 let lease = [0, 0, 7, -1][self.random.below(4) as usize];
                 written.push(key.clone());
                 ops.push(Op::Put(key, value, lease));
@@ -555,6 +565,8 @@ impl World {
         assert!(!restore.chunk(0x7f, Vec::new()).unwrap());
         let options = self.options;
         self.store = restore.finish(|manifest| RevLog::open(disk, Path::new("log"), options, manifest)).unwrap();
+        self.compression.permit(self.coverage.restarts % 3 != 1);
+        self.store.log.set_compression(self.compression.clone());
         self.coverage.restarts += 1;
         self.coverage.restarts_in_pass += usize::from(self.store.compaction.pass.is_some());
         for entry in &self.entries[durable.applied..] {
@@ -598,8 +610,10 @@ fn name(error: &MvccError) -> &'static str {
     }
 }
 
+const FIRST_COMPRESSED_SEED: u64 = 100;
+
 fn run(seed: u64) -> Coverage {
-    let mut world = World::new(seed);
+    let mut world = World::new(seed, seed >= FIRST_COMPRESSED_SEED);
     for _ in 0..600 {
         world.step();
     }
@@ -607,6 +621,7 @@ fn run(seed: u64) -> Coverage {
     while world.store.rewrite_step(3).unwrap() {}
     world.check_accounts();
     world.check_reads();
+    assert_eq!(world.compression.totals(Part::Store).ratio() > Some(1.2), world.compression.is_requested());
     world.coverage
 }
 
@@ -639,4 +654,10 @@ fn a_few_random_histories_match_the_naive_store() {
     let total = run_all(40..44);
     let counts = [total.moved, total.restarts, total.restarts_in_pass, total.removed_files, total.stale_moves];
     assert!(!counts.contains(&0), "{total:?}");
+}
+
+#[test]
+fn random_histories_with_compression_match_the_naive_store() {
+    let total = run_all(FIRST_COMPRESSED_SEED..FIRST_COMPRESSED_SEED + 8);
+    assert!(![total.moved, total.restarts, total.restarts_in_pass, total.removed_files].contains(&0), "{total:?}");
 }

@@ -61,7 +61,7 @@ impl Tombstones {
         let start = self.start_of(rank);
         let header = Location::default().record_bytes() as u32;
         let len = u32::from(self.ends[rank] - start) - header;
-        let location = Location { segment: self.segment, offset: self.offset + u32::from(start), len };
+        let location = Location::raw(self.segment, self.offset + u32::from(start), len);
         Some(KeyRevision::tombstone(self.revision_of(rank), location))
     }
 

@@ -9,6 +9,7 @@ use cetera_proto::raftpb::{ConfChange, ConfChangeType};
 use cetera_proto::services::MethodId;
 use cetera_rng::member_id::is_automatic;
 use cetera_state::member::{Member, Membership, write_addition, write_member, write_promotion};
+use cetera_state::version::LIMITS_FEATURE_LEVEL;
 
 use super::learners::{Attendance, claimed_urls, is_pending, is_replica, pending_urls};
 use super::protection::{Baseline, Port, are_secure};
@@ -171,6 +172,7 @@ pub(crate) struct Admission<'a> {
     pub(crate) cluster_id: u64,
     pub(crate) policy: Policy,
     pub(crate) is_auth_enabled: bool,
+    pub(crate) feature_level: u64,
     pub(crate) membership: &'a Membership,
     /// All members except the leader.
     pub(crate) progress: &'a [MemberProgress],
@@ -187,6 +189,11 @@ impl Admission<'_> {
         let has_own_id = as_replica || is_automatic(*member_id);
         if applicant.phase() != Phase::Empty || applicant.joins != self.cluster_id || !has_own_id {
             return Err(JoinReply::refused(OTHER_PROCESS));
+        }
+        if self.feature_level >= LIMITS_FEATURE_LEVEL && applicant.compression.is_none() {
+            return Err(JoinReply::refused(
+                "The cluster has used limits or compression, which its release lacks. Upgrade it.",
+            ));
         }
         // The second ID is not automatic. It replaces a learner that an operator added, which must stay a learner.
         let ids = [*member_id, member_id ^ u64::from(!as_replica)];

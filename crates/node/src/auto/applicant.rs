@@ -9,6 +9,7 @@ use cetera_state::EMPTY_ORIGIN;
 use cetera_state::member::Member;
 
 use super::admission::{JoinReply, OTHER_PROCESS, Outcome, Policy, REPLICA_UNSUPPORTED};
+use super::compression::CompressionReport;
 use super::protection::check_founders;
 use super::report::{Phase, Report, Silence, Survey, label};
 use super::status::recovery_advice;
@@ -98,6 +99,7 @@ impl Applicant {
             // A member that was displaced must not displace its successor.
             may_displace: !plan.was_removed,
             problem: LOOKING.to_owned(),
+            compression: Some(CompressionReport::default()),
             ..Report::default()
         };
         let (callers, learned, knows_data) = (BTreeMap::new(), BTreeSet::new(), plan.was_removed);

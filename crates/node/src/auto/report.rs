@@ -6,6 +6,7 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_rng::member_id::is_replica_id;
 use cetera_state::member::Member;
 
+use super::compression::CompressionReport;
 use super::learners::claimed_urls;
 use super::warnings::Warning;
 use crate::history::History;
@@ -125,6 +126,9 @@ pub struct Report {
     /// Whether it is a voter with `--compact-when-full`. The shell sets this.
     #[prost(bool, tag = "38")]
     pub compacts_when_full: bool,
+    /// Absent if its release does not support compression.
+    #[prost(message, optional, tag = "39")]
+    pub compression: Option<CompressionReport>,
 }
 
 /// The widest scope in which a member listens without TLS.

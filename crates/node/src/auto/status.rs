@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cetera_proto::etcdserverpb::AlarmType;
 use cetera_rng::member_id::is_automatic;
 
+use super::compression;
 use super::report::{Listed, Phase, Report, Silence, Survey};
 use super::warnings::{self, Topic, Warning};
 
@@ -147,6 +148,8 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
             details.push(format!("{name} lacks --backup-auto-restore, so no member would restore the backup."));
         }
     }
+    let reported: Vec<_> = members.iter().map(|member| (member, report_of(member).copied())).collect();
+    details.extend(compression::describe(&reported, view.is_migrating));
     if view.is_migrating {
         details.push(MIGRATING.to_owned());
     }

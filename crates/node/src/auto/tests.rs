@@ -7,6 +7,7 @@ use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use cetera_raft::{Entry, EntryKind};
 use cetera_rng::member_id::{automatic_id, replica_id};
 use cetera_state::member::{Member, Membership};
+use cetera_state::version::KNOWN_FEATURE_LEVEL;
 use cetera_state::{EMPTY_ORIGIN, State, StateLimits};
 use cetera_storage::revlog::{RevLog, RevLogOptions};
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
@@ -50,6 +51,7 @@ fn survey(reports: &[Report]) -> Survey {
 
 fn request(name: &str, url: &str) -> Report {
     let own = Report { name: name.into(), peer_urls: vec![url.into()], may_displace: true, ..Report::default() };
+    let own = Report { compression: Some(CompressionReport::default()), ..own };
     Report { phase: Phase::Empty.into(), member_id: automatic_id(0), joins: CLUSTER, token: POLICY.token, ..own }
 }
 
@@ -82,10 +84,24 @@ impl Leader {
 
     fn decide(&self, policy: Policy, is_auth_enabled: bool, voters: &[Report], applicant: &Report) -> String {
         let Leader(membership, progress, attendance) = self;
-        let admission =
-            Admission { cluster_id: CLUSTER, policy, is_auth_enabled, membership, progress, attendance, voters };
+        let admission = Admission {
+            cluster_id: CLUSTER,
+            policy,
+            is_auth_enabled,
+            feature_level: KNOWN_FEATURE_LEVEL,
+            membership,
+            progress,
+            attendance,
+            voters,
+        };
         format!("{:?}", admission.next_action(applicant))
     }
+}
+
+#[test]
+fn a_release_that_could_not_apply_the_log_is_refused() {
+    let older = Report { compression: None, ..request("m2", "http://m2") };
+    Leader::new(member(2)).assert_decides(POLICY, false, &older, "Upgrade it");
 }
 
 #[test]

@@ -10,6 +10,8 @@ pub enum Topic {
     Disk = 2,
     PeerCertificate = 3,
     ClientCertificate = 4,
+    /// The disk is too small to restore the store, which is compressed.
+    Restore = 5,
 }
 
 #[derive(Clone, Eq, PartialEq, prost::Message)]
@@ -74,6 +76,10 @@ impl Warning {
             (Topic::Disk, Some(left)) => format!(
                 "At the recent rate, the disk of {name} will be full in {left}. Most of the growth is not in its keys, so \
                  look for other files that grow on that disk, or enlarge it."
+            ),
+            (Topic::Restore, _) => format!(
+                "The disk of {name} is too small to restore the store, because a restore writes it uncompressed. \
+                 Enlarge the disk."
             ),
             (Topic::Disk, None) => format!("The disk of {name} is nearly full. Free some space, or enlarge it."),
             (Topic::PeerCertificate | Topic::ClientCertificate, Some(left)) if self.has_expired() => format!(

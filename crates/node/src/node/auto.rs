@@ -9,8 +9,9 @@ use cetera_rng::member_id::is_replica_id;
 
 use super::{Mode, Node};
 use crate::auto::admission::{Action, Admission, REPLICA_UNSUPPORTED};
-use crate::auto::{JoinReply, Listed, Phase, Policy, Report};
+use crate::auto::{CompressionReport, JoinReply, Listed, Phase, Policy, Report};
 use crate::event::{Effects, Reply, Ticket};
+use crate::format::allows_compression;
 use crate::history::History;
 use crate::nospace::db_bytes;
 use crate::standing::{Cause, Evidence, Standing};
@@ -74,6 +75,7 @@ impl Node {
             has_unfit_disk: self.disks.is_full || self.disks.is_stalled,
             is_lost: self.disks.loss.is_some(),
             knows_replicas: true,
+            compression: Some(CompressionReport::of(&self.format.compression, allows_compression(&self.state))),
             ..Report::default()
         };
         self.config.joins.describe(&mut report);
@@ -146,6 +148,7 @@ impl Node {
             let admission = Admission {
                 cluster_id: self.config.cluster_id,
                 policy: self.config.joins,
+                feature_level: self.state.feature_level(),
                 is_auth_enabled: self.state.auth_view().is_enabled(),
                 membership: self.state.membership(),
                 progress: &self.progress(),

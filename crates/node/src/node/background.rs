@@ -77,6 +77,9 @@ impl Node {
     pub(super) fn background(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         effects.more = self.has_slices() && !self.is_slice_loading;
         self.compaction.settle(self.state.store().is_compacting(), !self.has_slices(), &mut effects.replies);
+        if self.mode == Mode::Running {
+            effects.jobs.extend(self.format.follow(&self.state, self.now_ms));
+        }
         // A checkpoint would release the files of a fenced member's state, so they are saved first.
         if self.mode == Mode::Running && self.quarantine.is_pending() {
             let job =
@@ -176,6 +179,7 @@ impl Node {
                 effects.jobs.extend(more.map(|(log, next)| Job::Scrub(log, next)));
             }
             JobDone::Quarantined(_) => self.quarantine.saved(),
+            JobDone::FormatRaised => self.format.raised(),
             JobDone::Measured(space) => self.lose_directory(space.loss, effects),
             JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) => {}
             JobDone::CompactionHash(hash) => {
@@ -197,6 +201,7 @@ impl Node {
             }
             Work::Rewrite => self.checkpoints.rewrite_failed(self.now_ms),
             Work::Quarantine => self.quarantine.failed(self.now_ms),
+            Work::RaiseFormat => self.format.failed(self.now_ms),
             Work::CompactionHash => _ = self.compaction.hashed(),
             // These jobs are started again if they are still needed.
             Work::CatchUp | Work::Scrub | Work::KeepEvidence => {}

@@ -128,8 +128,8 @@ impl Node {
             }
         }
         self.retention.holds = floor < self.covered();
-        let held_bytes =
-            self.retention.wal.bytes_from(floor + 1).saturating_sub(self.retention.wal.bytes_from(self.covered() + 1));
+        let bytes_after = |index| self.retention.wal.stored_bytes_from(index + 1);
+        let held_bytes = bytes_after(floor).saturating_sub(bytes_after(self.covered()));
         let held_bytes = if self.retention.holds { held_bytes } else { 0 };
         self.dirty |= std::mem::replace(&mut self.retention.held_bytes, held_bytes) != held_bytes;
         self.group.released(floor);

@@ -4,6 +4,7 @@ use cetera_state::EtcdFlags;
 use cetera_storage::wal::WalReader;
 
 use crate::auto::Policy;
+use crate::format::Format;
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
 use crate::retention::{Minimums, Unarchived};
@@ -71,6 +72,7 @@ pub(crate) struct Disk {
     pub(crate) history: History,
     pub(crate) history_file: HistoryFile,
     pub(crate) evidence: Evidence,
+    pub(crate) format: Format,
     /// Directory number of the revision log.
     pub(crate) log: u32,
     /// Whether the recovered state can be trusted.

@@ -89,6 +89,7 @@ impl Node {
             self.incoming.replacement = Some(replacement);
             return Ok(());
         }
+        replacement.set_compression(self.format.compression.clone());
         let through = self.group.dropped();
         if next <= through {
             effects.jobs.push(Job::CatchUp(CatchUp { replacement, wal: self.retention.wal.clone(), through }));
@@ -126,6 +127,8 @@ impl Node {
         effects: &mut Effects,
     ) -> Result<(), Fatal> {
         state.store_mut().log_mut().defer_writes().map_err(fatal)?;
+        state.store_mut().log_mut().set_compression(self.format.compression.clone());
+        effects.jobs.extend(self.format.follow(&state, self.now_ms));
         let before = std::mem::replace(&mut self.state, state);
         if is_injected(Bug::SnapshotKeepsRoles) {
             self.state.keep_roles(&before);

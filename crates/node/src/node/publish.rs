@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cetera_raft::Group;
 use cetera_state::State;
+use cetera_storage::compression::Compression;
 
 use super::{Mode, Node, NodeConfig, fatal, was_removed};
 use crate::event::{Effects, EventBatch, Fatal};
@@ -30,6 +31,7 @@ impl Node {
             disagreeing: self.health.memberships.disagreeing(),
             freshness: self.confirmations.shared.clone(),
             slow_disks: self.disks.slow(),
+            compression: self.format.compression.clone(),
         };
         let published = published_state(&self.config, &self.group, &mut self.state, status)?;
         self.published = Arc::new(Published {
@@ -72,6 +74,7 @@ pub(super) struct NodeStatus {
     pub(super) disagreeing: Arc<Vec<u64>>,
     pub(super) freshness: Arc<Freshness>,
     pub(super) slow_disks: Arc<Vec<SlowDisk>>,
+    pub(super) compression: Compression,
 }
 
 pub(super) fn published_state(
@@ -94,6 +97,7 @@ pub(super) fn published_state(
         disputed: false,
         freshness: status.freshness,
         slow_disks: status.slow_disks,
+        compression: status.compression,
         term: group.term(),
         leader,
         member_id: config.member_id,

@@ -5,47 +5,57 @@
 //! then still hold entries that a later leader replaced.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use cetera_state::State;
 use cetera_storage::revision::Revision;
-use cetera_storage::revlog::{RECORD_HEADER, Record, scan_segment};
+use cetera_storage::revlog::{Location, Record, Salvaged, read_record, salvage_segment};
 
 use super::source::{Source, failed};
 use super::text;
 
 pub(super) struct LaterRecord {
     pub(super) revision: Revision,
-    tombstone: bool,
     /// Index into the segments of the source.
     segment: usize,
-    /// Offset and length of the payload.
-    payload: (u64, usize),
+    location: Location,
 }
 
 impl LaterRecord {
-    pub(super) fn read<R>(&self, source: &Source, mut take: impl FnMut(Record<'_>) -> R) -> Result<R, String> {
-        let Self { revision, tombstone, segment, payload: (offset, len) } = *self;
-        let (segment, mut payload) = (&source.segments[segment], vec![0; len]);
-        // The checksum is not verified again, and a view would return zeros if the page has become unreadable.
-        segment.file.read_exact(&mut payload, offset).map_err(|error| failed(&segment.path, &error))?;
-        Ok(take(Record { revision, tombstone, payload: &payload }))
+    pub(super) fn read<R>(&self, source: &Source, take: impl FnMut(Record<'_>) -> R) -> Result<R, String> {
+        let segment = &source.segments[self.segment];
+        read_record(segment.file.as_ref(), self.location, take).map_err(|error| failed(&segment.path, &error))
     }
 
     /// Returns whether `next` was appended directly after this record, so that no record between them can be lost.
     fn adjoins(&self, next: &Self) -> bool {
-        self.segment == next.segment && self.payload.0 + (self.payload.1 + RECORD_HEADER) as u64 == next.payload.0
+        self.segment == next.segment
+            && u64::from(self.location.offset) + self.location.stored_bytes() == u64::from(next.location.offset)
     }
 }
 
-/// Finds the intact records above revision `after`, in order.
-pub(super) fn find(source: &Source, after: i64, problems: &mut Vec<String>) -> Vec<LaterRecord> {
-    let mut records = Vec::new();
+/// Finds the intact records above revision `after`, in order. Also describes those that depend on a corrupt record.
+pub(super) fn find(
+    source: &Source,
+    after: i64,
+    problems: &mut Vec<String>,
+) -> (Vec<LaterRecord>, BTreeMap<Revision, String>) {
+    let (mut records, mut dependents) = (Vec::new(), BTreeMap::new());
     for (segment, stored) in source.segments.iter().enumerate() {
-        let scanned = scan_segment(stored.file.as_ref(), |Record { revision, tombstone, payload }, offset| {
-            if revision.main > after {
-                records.push(LaterRecord { revision, tombstone, segment, payload: (offset, payload.len()) });
+        let scanned = salvage_segment(stored.file.as_ref(), |found| match found {
+            Salvaged::Record(Record { revision, .. }, location) if revision.main > after => {
+                records.push(LaterRecord { revision, segment, location });
             }
+            Salvaged::Undecodable { revision, key, offset } if revision.main > after => {
+                let (key, main, path) = (key.escape_ascii(), revision.main, stored.path.display());
+                let problem = format!(
+                    "revision {main} of key \"{key}\" is left out: it depends on the corrupt record at offset {offset} \
+                     of {path}"
+                );
+                dependents.insert(revision, problem);
+            }
+            _ => {}
         });
         match scanned {
             Ok(None) => {}
@@ -59,7 +69,8 @@ pub(super) fn find(source: &Source, after: i64, problems: &mut Vec<String>) -> V
     // A rewrite leaves records in both the old and the new segments.
     records.sort_by_key(|record| record.revision);
     records.dedup_by_key(|record| record.revision);
-    records
+    dependents.retain(|revision, _| records.binary_search_by_key(revision, |record| record.revision).is_err());
+    (records, dependents)
 }
 
 /// How the records of a replay relate to those in the files.

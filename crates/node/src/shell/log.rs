@@ -188,6 +188,11 @@ impl LogWriter {
         self.wal.has_failed_for_space()
     }
 
+    /// See [`Wal::saved_bytes`].
+    pub fn saved_bytes(&self) -> u64 {
+        self.wal.saved_bytes()
+    }
+
     /// See [`Wal::probe_space`].
     pub fn probe_space(&self) -> bool {
         self.wal.probe_space()

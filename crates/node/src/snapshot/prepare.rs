@@ -1,16 +1,19 @@
 //! Verifies a received snapshot, restores its state and installs it.
 
-use std::fmt;
+use std::{fmt, io};
 
 use cetera_proto::ceterapb::{HistoryStamp, SnapshotFile, SnapshotHeader};
 use cetera_proto::raftpb;
 use cetera_raft::Entry;
 use cetera_state::{Fatal, State, StateRestore};
 use cetera_storage::checkpoint::{self, CheckpointReader};
+use cetera_storage::compression::Compression;
+use cetera_storage::datadir;
 use cetera_storage::revlog::{LogManifest, RevLog};
 
-use super::SnapshotError;
 use super::staging::{Leftovers, Place};
+use super::{SnapshotError, io_error};
+use crate::format::allows_compression;
 use crate::replay::replay_entry;
 
 /// A snapshot that is completely on disk. Dropping it removes its files.
@@ -72,11 +75,14 @@ impl ReceivedSnapshot {
                 RevLog::open(place.vfs.clone(), &leftovers.log_dir, place.options, manifest)
             })
             .map_err(corrupt)?;
-        let reader = state.store().log().reader();
-        reader.verify(u64::MAX).map_err(corrupt)?;
+        state.store().log().reader().verify_decoded().map_err(corrupt)?;
         let here = (state.applied_index(), state.applied_term(), Some(state.conf_state()));
         if !whole || here != (metadata.index, metadata.term, metadata.conf_state) {
             return Err(SnapshotError::Invalid("the files do not match the snapshot metadata"));
+        }
+        if allows_compression(&state) {
+            let raised = datadir::allow_compression(place.vfs.as_ref(), &place.member);
+            raised.map_err(io::Error::other).map_err(io_error(&place.member))?;
         }
         let SnapshotHeader { resync, history, .. } = header;
         Ok(PreparedSnapshot { place, message, resync, history, index: metadata.index, state, leftovers })
@@ -96,6 +102,13 @@ impl PreparedSnapshot {
     /// Returns the restored state, including any entries applied since.
     pub fn state(&self) -> &State {
         &self.state
+    }
+
+    /// Makes [`PreparedSnapshot::apply`] compress, if the state allows it.
+    pub(crate) fn set_compression(&mut self, compression: Compression) {
+        if allows_compression(&self.state) {
+            self.state.store_mut().log_mut().set_compression(compression);
+        }
     }
 
     /// Applies a later entry from this member's log.

@@ -103,7 +103,7 @@ async fn an_upgrade_returns_the_socket_and_loses_no_bytes() {
         let pieces = [&*format!("{UPGRADED}{early}")];
         let (channel, mut peer) =
             tokio::join!(upgrade(&url, &addresses, &hello, History::LEGACY), respond(&listener, &pieces));
-        let mut channel = channel.unwrap().unwrap();
+        let mut channel = channel.unwrap().unwrap().channel;
         assert_eq!(second_handle(&channel).is_some(), early.is_empty());
         channel.write_u8(7).await.unwrap();
         assert_eq!(peer.read_u8().await.unwrap(), 7);

@@ -24,12 +24,13 @@ use cetera_config::Url;
 use cetera_interop::rafthttp::Outlet;
 use cetera_log as log;
 use cetera_node::event::{Event, Implementation};
+use cetera_storage::compression::Compression;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep};
 
 use super::Net;
-use crate::dial::{self, Channel, DialError, Hello};
+use crate::dial::{self, DialError, Dialled, Hello};
 use crate::frame::{ALIVE, Parcel};
 use crate::queue::{Queue, SLICES_MAX, skip};
 use crate::stream::second_handle;
@@ -98,16 +99,16 @@ struct Connected<'a>(&'a Link);
 
 impl<'a> Connected<'a> {
     /// Without a second descriptor in `socket`, all writes go through the writer.
-    fn begin(link: &'a Link, socket: Option<std::net::TcpStream>) -> Self {
+    fn begin(link: &'a Link, socket: Option<std::net::TcpStream>, compression: Compression) -> Self {
         link.connected.set(true);
-        link.queue.connect(socket);
+        link.queue.connect(socket, compression);
         Connected(link)
     }
 }
 
 impl Drop for Connected<'_> {
     fn drop(&mut self) {
-        self.0.queue.connect(None);
+        self.0.queue.connect(None, Compression::default());
         self.0.connected.set(false);
         // The node is notified of the disconnect instead.
         self.0.overflowed.set(false);
@@ -130,9 +131,9 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
         };
         let served = match &url {
             Some(url) => match dial::in_time(url, &hello, net.history(), &net.tunnels).await {
-                Ok(stream) => {
+                Ok(dialled) => {
                     net.exits.dial_took(peer, started.elapsed());
-                    Ok(serve(&link, stream, &hello, &net).await)
+                    Ok(serve(&link, dialled, &hello, &net).await)
                 }
                 Err(DialError::NotCetera) => etcd::run(&link, url, &hello, &net).await,
                 Err(error) => Err(error),
@@ -182,11 +183,13 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
 }
 
 /// Writes to a native connection until it ends, and returns how long it lasted.
-async fn serve(link: &Link, stream: Channel, hello: &Hello, net: &Net) -> Duration {
+async fn serve(link: &Link, dialled: Dialled, hello: &Hello, net: &Net) -> Duration {
     let (peer, kind, since) = (hello.to, hello.kind, Instant::now());
     net.identified(peer, Implementation::Cetera);
     net.dialled(peer, kind);
-    let connected = Connected::begin(link, second_handle(&stream));
+    let Dialled { channel: stream, accepts_compression } = dialled;
+    let compression = accepts_compression.then(|| net.node.published().compression.clone());
+    let connected = Connected::begin(link, second_handle(&stream), compression.unwrap_or_default());
     let tell = || net.tell(Event::PeerUnreachable(peer));
     let end = Writer::new(link, stream, net.options.read_timeout / 3, net.options.write_timeout, &tell).await;
     drop(connected);
@@ -250,6 +253,8 @@ struct Writer<'a, T> {
     io: T,
     /// Dequeued but not yet written.
     pieces: VecDeque<Bytes>,
+    /// Dequeued after `pieces`, and not yet compressed.
+    run: VecDeque<Bytes>,
     unflushed: bool,
     /// The next keepalive, or the write timeout while stalled.
     timer: Pin<Box<Sleep>>,
@@ -263,8 +268,8 @@ struct Writer<'a, T> {
 impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
     fn new(link: &'a Link, io: T, alive_every: Duration, write_timeout: Duration, tell: &'a dyn Fn()) -> Self {
         let timer = Box::pin(tokio::time::sleep(alive_every));
-        let pieces = VecDeque::new();
-        Self { link, io, pieces, unflushed: false, timer, stalled: false, alive_every, write_timeout, tell }
+        let (pieces, run) = Default::default();
+        Self { link, io, pieces, run, unflushed: false, timer, stalled: false, alive_every, write_timeout, tell }
     }
 
     /// Detects a closed connection. The peer never sends data on it.
@@ -280,9 +285,18 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut has_compressed = false;
         loop {
-            if self.pieces.is_empty() {
-                self.link.queue.take(&mut self.pieces, cx.waker());
+            if self.pieces.is_empty() && self.run.is_empty() {
+                self.run = self.link.queue.take(&mut self.pieces, cx.waker());
+            }
+            if self.pieces.is_empty() && !self.run.is_empty() {
+                // Yield between blocks, because this thread also sends the heartbeats.
+                if std::mem::replace(&mut has_compressed, true) {
+                    cx.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+                self.pieces.push_back(self.link.queue.compress(&mut self.run).ok_or(io::ErrorKind::OutOfMemory)?);
             }
             if self.pieces.is_empty() {
                 break;
@@ -316,7 +330,9 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
 /// Discards frames that were dequeued but not written.
 impl<T> Drop for Writer<'_, T> {
     fn drop(&mut self) {
-        self.link.queue.forget(self.pieces.iter().map(Bytes::len).sum());
+        // A direct write must not follow the gap.
+        self.link.queue.connect(None, Compression::default());
+        self.link.queue.forget(self.pieces.iter().chain(&self.run).map(Bytes::len).sum());
     }
 }
 
@@ -336,7 +352,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Future for Writer<'_, T> {
                         return Poll::Pending;
                     }
                     // Use the queue, because another thread may have written a partial frame.
-                    this.link.queue.push(Parcel { pieces: vec![Bytes::from_static(&ALIVE)], bytes: ALIVE.len() });
+                    let pieces = vec![Bytes::from_static(&ALIVE)];
+                    this.link.queue.push(Parcel { pieces, bytes: ALIVE.len(), ..Parcel::default() });
                 }
                 Poll::Pending => {
                     if !this.stalled {
@@ -361,7 +378,7 @@ mod tests {
     async fn an_overflow_is_reported_to_the_node_once_the_queue_is_empty() {
         const BYTES: usize = 100_000;
         let link = Link::new(Arc::new(Queue::new(PEERS.of(u64::MAX))));
-        link.queue.push(Parcel { pieces: vec![vec![7; BYTES].into()], bytes: BYTES });
+        link.queue.push(Parcel { pieces: vec![vec![7; BYTES].into()], bytes: BYTES, ..Parcel::default() });
         link.overflow();
         let (ours, mut theirs) = tokio::io::duplex(1_000);
         let told = Cell::new(0);

@@ -51,7 +51,7 @@ impl NodeSource {
         let reserve = self.reserve_bytes + DiskSpace::at(self.vfs.as_ref(), &self.checkpoint_dir).checkpoint;
         // As in the node, a disk that cannot be measured is assumed to have space.
         let free = self.vfs.free_bytes(&self.wal_dir).unwrap_or(u64::MAX);
-        disk_share(free, self.wal.bytes_from(1), reserve).min(bootstrap::unarchived_at_start().max_bytes)
+        disk_share(free, self.wal.stored_bytes_from(1), reserve).min(bootstrap::unarchived_at_start().max_bytes)
     }
 }
 

@@ -190,11 +190,12 @@ impl Log {
             let mut writer = lock(&self.writer);
             let mut writes = self.take_queue(written_at, woken_at);
             let bytes: u64 = writes.iter().map(write_bytes).sum();
+            let saved = writer.saved_bytes();
             let event = self.write(&mut writer, &mut writes);
             written_at = Instant::now();
             let left: u64 = writes.iter().map(write_bytes).sum();
             self.space.done(bytes - left);
-            METRICS.wal_written(bytes - left);
+            METRICS.wal_written((bytes - left).saturating_sub(writer.saved_bytes() - saved));
             let was_full = std::mem::replace(&mut full, !writes.is_empty());
             if full {
                 put_back(writes, &mut lock(&self.queue));

@@ -1,6 +1,7 @@
 //! Identifies the parts of the log that are not in memory, so that a thread that must not wait for the disk can have
 //! another thread load them.
 
+use std::cmp::Reverse;
 use std::fmt;
 use std::sync::Arc;
 
@@ -29,21 +30,31 @@ impl Cold {
         Cold { ranges: vec![(file.clone(), offset, len)], is_exact: false }
     }
 
+    /// `ranges` holds the offset and length of each frame.
+    pub(super) fn frames(file: &Arc<dyn File>, mut ranges: Vec<(u64, u64)>) -> Cold {
+        ranges.sort_unstable_by_key(|(offset, len)| (*offset, Reverse(*len)));
+        ranges.dedup_by_key(|(offset, _)| *offset);
+        Cold { ranges: ranges.into_iter().map(|(offset, len)| (file.clone(), offset, len)).collect(), is_exact: true }
+    }
+
     /// Returns those of the records that are not in memory, if any.
     pub(super) fn records(table: &Table, locations: impl IntoIterator<Item = Location>) -> Option<Cold> {
         let mut ranges: Vec<(Arc<dyn File>, u64, u64)> = Vec::new();
         let mut is_exact = false;
         for location in locations {
-            let Some(segment) = table.get(location.segment).filter(|segment| !segment.is_cached(location)) else {
-                continue;
-            };
-            let (offset, bytes) = (u64::from(location.offset), location.record_bytes());
-            is_exact |= bytes >= RUN_BYTES_MIN;
-            match ranges.last_mut() {
-                Some((file, start, len)) if Arc::ptr_eq(file, &segment.file) && *start + *len == offset => {
-                    *len += bytes
+            let Some(segment) = table.get(location.segment) else { continue };
+            let record =
+                (!segment.is_record_cached(location)).then(|| (location.offset.into(), location.stored_bytes()));
+            for (offset, bytes) in segment.cold_frame(location).into_iter().chain(record) {
+                is_exact |= bytes >= RUN_BYTES_MIN;
+                match ranges.last_mut() {
+                    Some((file, start, len))
+                        if Arc::ptr_eq(file, &segment.file) && (*start..=*start + *len).contains(&offset) =>
+                    {
+                        *len = (offset + bytes - *start).max(*len);
+                    }
+                    _ => ranges.push((segment.file.clone(), offset, bytes)),
                 }
-                _ => ranges.push((segment.file.clone(), offset, bytes)),
             }
         }
         (!ranges.is_empty()).then_some(Cold { ranges, is_exact })

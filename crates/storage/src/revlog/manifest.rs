@@ -2,6 +2,7 @@
 
 use super::{
     LogError,
+    compressed::PAYLOAD_BYTES_MAX,
     segment::{SEGMENT_HEADER, SegmentInfo},
 };
 use crate::revision::Revision;
@@ -18,13 +19,16 @@ pub struct LogManifest {
 }
 
 const VERSION: u32 = 1;
+/// Adds the saved bytes of each segment. It is used only if a live record is compressed.
+const COMPRESSED_VERSION: u32 = 2;
 const SEGMENT_BYTES: usize = 4 + 2 * 12 + 8 + 8;
 
 impl LogManifest {
     /// Appends the little-endian encoding to `out`: version, generation, next ID, segment count and segments. The
     /// enclosing checkpoint chunk provides the checksum.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&VERSION.to_le_bytes());
+        let is_compressed = self.segments.iter().any(|segment| segment.saved_bytes > 0);
+        out.extend_from_slice(&if is_compressed { COMPRESSED_VERSION } else { VERSION }.to_le_bytes());
         out.extend_from_slice(&self.generation.to_le_bytes());
         out.extend_from_slice(&self.next_id.to_le_bytes());
         out.extend_from_slice(&(self.segments.len() as u32).to_le_bytes());
@@ -36,19 +40,24 @@ impl LogManifest {
             }
             out.extend_from_slice(&segment.bytes.to_le_bytes());
             out.extend_from_slice(&segment.live_bytes.to_le_bytes());
+            if is_compressed {
+                out.extend_from_slice(&segment.saved_bytes.to_le_bytes());
+            }
         }
     }
 
     /// Decodes the output of [`LogManifest::encode`]. Rejects trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<LogManifest, LogError> {
         let mut input = Input(bytes);
-        if input.u32()? != VERSION {
-            return Err(LogError::BadManifest("unknown version"));
-        }
+        let is_compressed = match input.u32()? {
+            VERSION => false,
+            COMPRESSED_VERSION => true,
+            _ => return Err(LogError::BadManifest("unknown version")),
+        };
         let generation = input.u64()?;
         let next_id = input.u32()?;
         let count = input.u32()? as usize;
-        if input.0.len() != count * SEGMENT_BYTES {
+        if input.0.len() != count * (SEGMENT_BYTES + if is_compressed { 8 } else { 0 }) {
             return Err(LogError::BadManifest("wrong length"));
         }
         let segments = (0..count)
@@ -59,6 +68,7 @@ impl LogManifest {
                     last: input.revision()?,
                     bytes: input.u64()?,
                     live_bytes: input.u64()?,
+                    saved_bytes: if is_compressed { input.u64()? } else { 0 },
                 })
             })
             .collect::<Result<_, LogError>>()?;
@@ -90,7 +100,11 @@ impl LogManifest {
         if self.segments.windows(2).any(|pair| pair[0].last >= pair[1].first) {
             return Err(LogError::BadManifest("segments are out of order"));
         }
-        if self.segments.iter().any(|s| s.bytes < SEGMENT_HEADER || s.live_bytes > s.bytes) {
+        let fits = |s: &SegmentInfo| {
+            s.live_bytes.checked_sub(s.saved_bytes).is_some_and(|stored| stored <= s.bytes)
+                && s.saved_bytes / PAYLOAD_BYTES_MAX as u64 <= s.bytes
+        };
+        if self.segments.iter().any(|s| s.bytes < SEGMENT_HEADER || !fits(s)) {
             return Err(LogError::BadManifest("invalid segment size"));
         }
         Ok(())
@@ -130,6 +144,7 @@ mod tests {
             last: Revision::new(last, 3),
             bytes: 1000,
             live_bytes: 900,
+            saved_bytes: 0,
         };
         LogManifest { segments: vec![info(9, 2, 7), info(3, 8, 8)], next_id: 10, generation: 4 }
     }

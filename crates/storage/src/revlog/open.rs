@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    Active, LogError, LogManifest, Pending, RevLog, RevLogOptions, SparseCursor, SyncState,
+    Active, Compression, Encoder, LogError, LogManifest, Pending, RevLog, RevLogOptions, SparseCursor, SyncState,
     record::RECORD_HEADER,
     segment::{self, SEGMENT_HEADER, Segment},
     table::Table,
@@ -66,6 +66,8 @@ pub(crate) fn open(
         retired_allowance: 0,
         deferred: None,
         burst_bytes: 0,
+        compression: Compression::default(),
+        encoder: Encoder::default(),
         live_bytes: manifest.segments.iter().map(|segment| segment.live_bytes).sum(),
         futile: None,
     })

@@ -32,6 +32,7 @@ pub(crate) struct Chunk {
     pub(crate) first: Revision,
     pub(crate) last: Revision,
     pub(crate) live: u64,
+    pub(crate) saved: u64,
     pub(crate) sparse: Vec<SparseEntry>,
 }
 
@@ -44,15 +45,14 @@ impl Pending {
     pub(crate) fn begin(&mut self, segment: u32, offset: u64, create: Option<u64>, first: Revision) {
         let start = self.buffer.len();
         let (file, sparse) = (None, Vec::new());
-        self.chunks.push(Chunk { segment, offset, start, create, file, first, last: first, live: 0, sparse });
+        self.chunks.push(Chunk { segment, offset, start, create, file, first, last: first, live: 0, saved: 0, sparse });
     }
 
-    /// Returns the record at `location` if it is pending.
-    pub(crate) fn get(&self, location: Location) -> Option<&[u8]> {
-        let at = self.chunks.iter().position(|chunk| chunk.segment == location.segment)?;
-        let skip = u64::from(location.offset).checked_sub(self.chunks[at].offset)? as usize;
-        let bytes = self.chunk_bytes(at);
-        bytes.get(skip..skip + location.record_bytes() as usize)
+    /// Returns the file offset and the bytes of a segment's pending records, if it has any.
+    #[inline]
+    pub(crate) fn of(&self, segment: u32) -> Option<(u64, &[u8])> {
+        let at = self.chunks.iter().position(|chunk| chunk.segment == segment)?;
+        Some((self.chunks[at].offset, self.chunk_bytes(at)))
     }
 
     /// Returns the chunk that contains `location` if it is pending.

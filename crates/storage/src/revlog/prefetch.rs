@@ -42,12 +42,16 @@ impl Prefetcher {
     fn request(&mut self, log: &LogReader, location: Location) -> bool {
         let previous = std::mem::replace(&mut self.previous, location);
         let (offset, (id, start, end)) = (u64::from(location.offset), self.requested);
+        let Some(segment) = log.table.get(location.segment) else { return false };
+        let frame = segment.cold_frame(location).inspect(|(offset, len)| segment.file.read_ahead(*offset, *len));
         if id == location.segment && start <= offset && location.end() <= end {
             return true;
         }
-        let Some(segment) = log.table.get(location.segment).filter(|it| !it.is_cached(location)) else { return false };
+        if segment.is_record_cached(location) {
+            return frame.is_some();
+        }
         let follows = (previous.segment, previous.end()) == (location.segment, offset);
-        let bytes = location.record_bytes().max(if follows { RUN_BYTES } else { 0 });
+        let bytes = location.stored_bytes().max(if follows { RUN_BYTES } else { 0 });
         segment.file.read_ahead(offset, bytes);
         self.requested = (location.segment, offset, offset + bytes);
         true

@@ -52,6 +52,11 @@ impl LogReader {
         }
     }
 
+    /// Returns the space that compression currently saves on the live records.
+    pub fn saved_bytes(&self) -> u64 {
+        self.table.segments.iter().map(|segment| segment.saved()).sum()
+    }
+
     /// Hints that the record at `location` will be read soon.
     #[inline]
     pub fn prefetch(&self, location: Location) {
@@ -71,10 +76,7 @@ impl LogReader {
         let mut more = true;
         for segment in &segments[start..] {
             let at = if segment.first >= from { SEGMENT_HEADER } else { segment.seek(from, self.may_block)? };
-            segment.walk_with(at, segment.end(), self.may_block, |location, record| {
-                if record.revision < from {
-                    return ControlFlow::Continue(());
-                }
+            segment.walk_with(at, segment.end(), Some(from), self.may_block, |location, record| {
                 let flow = if record.revision > self.last { ControlFlow::Break(()) } else { f(location, record) };
                 more = flow.is_continue();
                 flow
@@ -89,7 +91,8 @@ impl LogReader {
         Ok(())
     }
 
-    /// Verifies the checksums of at least the newest `budget` bytes. Returns the number of bytes read.
+    /// Verifies the checksums of at least the newest `budget` stored bytes, without decoding them. Returns the number
+    /// of bytes read.
     pub fn verify(&self, budget: u64) -> Result<u64, LogError> {
         let mut checked = 0;
         for (age, segment) in self.table.segments.iter().rev().enumerate() {
@@ -102,6 +105,15 @@ impl LogReader {
             }
         }
         Ok(checked)
+    }
+
+    /// Verifies every record, and that every compressed one decodes to the payload that was appended.
+    pub fn verify_decoded(&self) -> Result<(), LogError> {
+        self.table.segments.iter().try_for_each(|segment| {
+            segment
+                .walk(SEGMENT_HEADER, segment.end(), |_, _| ControlFlow::Continue(()))
+                .map(|_| segment.release_pages())
+        })
     }
 
     /// Runs one step of a full scrub, verifying about `max_bytes` of records from revision `from` onward. Returns the
@@ -125,6 +137,6 @@ impl LogReader {
 fn verify_tail(segment: &Segment, budget: u64) -> Result<u64, LogError> {
     let end = segment.end();
     let from = if end - SEGMENT_HEADER <= budget { SEGMENT_HEADER } else { segment.seek_offset(end - budget)? };
-    segment.walk(from, end, |_, _| ControlFlow::Continue(()))?;
+    segment.check(from, end)?;
     Ok(end - from)
 }

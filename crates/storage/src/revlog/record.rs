@@ -1,8 +1,9 @@
 //! Encodes and decodes revision log records.
 //!
-//! The layout is `crc32c u32 | payload length u32 | main i64 | sub u32, top bit = tombstone | payload`, little-endian.
-//! The checksum covers everything that follows it.
+//! The layout is `crc32c u32 | body length u32, top bit = compressed | main i64 | sub u32, top bit = tombstone | body`,
+//! little-endian. The checksum covers everything that follows it. The body is the payload, unless it is compressed.
 
+use super::compressed::Compressed;
 use crate::crc;
 use crate::revision::Revision;
 
@@ -12,8 +13,9 @@ pub const RECORD_HEADER: usize = 20;
 pub(crate) const MAX_PAYLOAD: usize = 1 << 30;
 
 const TOMBSTONE: u32 = 1 << 31;
+const COMPRESSED: u32 = 1 << 31;
 
-/// The position of a record. The key index stores these 12 bytes for every revision.
+/// The position of a record. The key index stores one for every revision.
 #[derive(Copy, Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Location {
     pub segment: u32,
@@ -21,16 +23,58 @@ pub struct Location {
     pub offset: u32,
     /// Length of the payload, in bytes.
     pub len: u32,
+    /// Length of the compressed body, which is less than `len`, or 0 if the record is not compressed.
+    pub stored: u32,
+    /// For a delta, the offset of its frame in the same segment. Otherwise 0.
+    pub frame: u32,
 }
 
 impl Location {
-    /// Returns the size of the record, including its header.
+    /// Returns the location of an uncompressed record.
+    #[inline]
+    pub const fn raw(segment: u32, offset: u32, len: u32) -> Self {
+        Self { segment, offset, len, stored: 0, frame: 0 }
+    }
+
+    /// Returns three numbers that represent the location. They fit in 32 bits unless the record is compressed.
+    #[inline(always)]
+    pub fn to_words(self) -> [u64; 3] {
+        let join = |low: u32, high: u32| u64::from(low) | u64::from(high) << 32;
+        [self.segment.into(), join(self.offset, self.frame), join(self.len, self.stored)]
+    }
+
+    /// Reverses [`Location::to_words`].
+    #[inline(always)]
+    pub fn from_words([segment, offsets, lengths]: [u64; 3]) -> Self {
+        let (stored, frame) = ((lengths >> 32) as u32, (offsets >> 32) as u32);
+        Self { segment: segment as u32, offset: offsets as u32, len: lengths as u32, stored, frame }
+    }
+
+    /// Returns the uncompressed size of the record, including its header.
     pub fn record_bytes(&self) -> u64 {
         RECORD_HEADER as u64 + u64::from(self.len)
     }
 
+    /// Returns the size of the record in its file, including its header.
+    #[inline]
+    pub fn stored_bytes(&self) -> u64 {
+        RECORD_HEADER as u64 + u64::from(if self.stored == 0 { self.len } else { self.stored })
+    }
+
+    pub(crate) fn saved_bytes(&self) -> u64 {
+        self.record_bytes().saturating_sub(self.stored_bytes())
+    }
+
+    #[inline]
     pub(crate) fn end(&self) -> u64 {
-        u64::from(self.offset) + self.record_bytes()
+        u64::from(self.offset) + self.stored_bytes()
+    }
+
+    /// For a delta, returns the offset and length of a range that contains its frame.
+    #[inline]
+    pub(crate) fn frame_range(&self) -> Option<(u64, u64)> {
+        let len = || Compressed::frame_bytes_max(self.len).min(self.offset.saturating_sub(self.frame).into());
+        (self.frame != 0).then(|| (self.frame.into(), len()))
     }
 }
 
@@ -47,6 +91,7 @@ pub struct Record<'a> {
 /// The result of parsing a record from the start of a slice.
 pub(crate) enum Parsed<'a> {
     Record(Record<'a>),
+    Compressed(Compressed<'a>),
     /// The slice is too short; the record needs this many bytes.
     Partial(usize),
     Bad,
@@ -54,13 +99,23 @@ pub(crate) enum Parsed<'a> {
 
 /// Appends a record to `out` and returns its size.
 pub(crate) fn encode(out: &mut Vec<u8>, revision: Revision, tombstone: bool, payload: &[&[u8]]) -> usize {
+    encode_body(out, revision, tombstone, 0, payload)
+}
+
+/// Appends a record with a compressed body to `out`.
+pub(crate) fn encode_compressed(out: &mut Vec<u8>, revision: Revision, body: &[&[u8]]) {
+    encode_body(out, revision, false, COMPRESSED, body);
+}
+
+#[inline]
+fn encode_body(out: &mut Vec<u8>, revision: Revision, tombstone: bool, flags: u32, payload: &[&[u8]]) -> usize {
     let start = out.len();
     let len: usize = payload.iter().map(|part| part.len()).sum();
     assert!(len <= MAX_PAYLOAD, "record payload is too long: {len} bytes");
     assert!((0..i64::from(TOMBSTONE)).contains(&revision.sub), "sub revision {} out of range", revision.sub);
     let sub = revision.sub as u32 | if tombstone { TOMBSTONE } else { 0 };
     let mut header = [0; RECORD_HEADER];
-    header[4..8].copy_from_slice(&(len as u32).to_le_bytes());
+    header[4..8].copy_from_slice(&(len as u32 | flags).to_le_bytes());
     header[8..16].copy_from_slice(&revision.main.to_le_bytes());
     header[16..20].copy_from_slice(&sub.to_le_bytes());
     out.reserve(RECORD_HEADER + len);
@@ -73,12 +128,12 @@ pub(crate) fn encode(out: &mut Vec<u8>, revision: Revision, tombstone: bool, pay
     RECORD_HEADER + len
 }
 
-/// Returns the payload length and revision from a header without verifying them. Requires [`RECORD_HEADER`] bytes.
+/// Returns the body length and revision from a header without verifying them. Requires [`RECORD_HEADER`] bytes.
 #[inline]
 pub(crate) fn peek(header: &[u8]) -> (usize, Revision) {
     let sub = u32_at(header, 16) & !TOMBSTONE;
     let main = i64::from(u32_at(header, 8)) | i64::from(u32_at(header, 12)) << 32;
-    (u32_at(header, 4) as usize, Revision::new(main, i64::from(sub)))
+    ((u32_at(header, 4) & !COMPRESSED) as usize, Revision::new(main, i64::from(sub)))
 }
 
 /// Parses and verifies the record at the start of `bytes`.
@@ -99,7 +154,11 @@ pub(crate) fn parse(bytes: &[u8]) -> Parsed<'_> {
         return Parsed::Bad;
     }
     let tombstone = u32_at(bytes, 16) & TOMBSTONE != 0;
-    Parsed::Record(Record { revision, tombstone, payload: &bytes[RECORD_HEADER..size] })
+    let body = &bytes[RECORD_HEADER..size];
+    if u32_at(bytes, 4) & COMPRESSED != 0 {
+        return Compressed::parse(revision, body).filter(|_| !tombstone).map_or(Parsed::Bad, Parsed::Compressed);
+    }
+    Parsed::Record(Record { revision, tombstone, payload: body })
 }
 
 #[inline]

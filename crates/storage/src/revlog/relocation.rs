@@ -26,10 +26,13 @@ pub struct Relocation {
     moves: Arc<Moves>,
 }
 
-/// Stores 24 bytes per record. Segment IDs are stored once for each run of records that share them.
+/// Stores 24 bytes per record, or 40 with compression. Segment IDs are stored once for each run of records that share
+/// them.
 #[derive(Default)]
 pub(crate) struct Moves {
     records: Vec<Compact>,
+    /// The `stored` and `frame` fields of the old and new locations, up to the last compressed record.
+    encodings: Vec<[(u32, u32); 2]>,
     runs: Vec<Run>,
 }
 
@@ -54,12 +57,26 @@ impl Moves {
             let run = Run { start: self.records.len(), old_segment: old.segment, new_segment: new.segment };
             self.runs.push(run);
         }
+        if old.stored != 0 || new.stored != 0 {
+            self.encodings.resize(self.records.len(), Default::default());
+            self.encodings.push([old, new].map(|location| (location.stored, location.frame)));
+        }
         let (main, sub, len) = (revision.main, revision.sub as u32, new.len);
         self.records.push(Compact { main, sub, len, old: old.offset, new: new.offset });
     }
 
     pub(crate) fn len(&self) -> usize {
         self.records.len()
+    }
+
+    fn get(&self, at: usize, run: &Run) -> Moved {
+        let (record, [old, new]) = (&self.records[at], self.encodings.get(at).copied().unwrap_or_default());
+        let location = |segment, offset, (stored, frame)| Location { segment, offset, len: record.len, stored, frame };
+        Moved {
+            revision: Revision::new(record.main, i64::from(record.sub)),
+            old: location(run.old_segment, record.old, old),
+            new: location(run.new_segment, record.new, new),
+        }
     }
 
     fn run_end(&self, run: usize) -> usize {
@@ -91,12 +108,7 @@ impl Relocation {
             if at >= moves.run_end(run) {
                 run += 1;
             }
-            let (record, run) = (&moves.records[at], &moves.runs[run]);
-            Moved {
-                revision: Revision::new(record.main, i64::from(record.sub)),
-                old: Location { segment: run.old_segment, offset: record.old, len: record.len },
-                new: Location { segment: run.new_segment, offset: record.new, len: record.len },
-            }
+            moves.get(at, &moves.runs[run])
         })
     }
 
@@ -113,8 +125,7 @@ impl Relocation {
             }
             let records = &self.moves.records[run.start..self.moves.run_end(at)];
             if let Ok(found) = records.binary_search_by_key(&old.offset, |record| record.old) {
-                let new = Location { segment: run.new_segment, offset: records[found].new, len: old.len };
-                return Some((run.start + found, new));
+                return Some((run.start + found, self.moves.get(run.start + found, run).new));
             }
         }
         None

@@ -21,8 +21,13 @@
 //! The planner picks the run of adjacent segments with the best ratio of gain to cost. The gain is the garbage bytes
 //! plus a fraction of a segment for each file eliminated, which merges small leftovers and keeps the file count
 //! proportional to the data. The cost is the live bytes to copy plus that fraction once.
+//!
+//! Sizes are those in the files. Compressed records are encoded again, because their frames may be garbage, so the copy
+//! can exceed the live bytes. A rewrite that would outgrow its input stops, and its segment counts as fully live until
+//! half of its live bytes are released. Records stay compressed even if compression is off.
 
 use std::{
+    io,
     ops::{ControlFlow, RangeInclusive},
     path::PathBuf,
     sync::{
@@ -33,6 +38,8 @@ use std::{
 
 use super::{
     Cold, Location, LogError, LogManifest, Moved, Relocation, RevLog,
+    compressed::Contents,
+    encoder::Encoder,
     pending::SparseCursor,
     record,
     relocation::Moves,
@@ -91,6 +98,7 @@ pub struct RewritePlan {
     segment_bytes: u64,
     next_id: Arc<AtomicU32>,
     segments: Vec<Arc<Segment>>,
+    compresses: bool,
     token: Arc<()>,
 }
 
@@ -140,7 +148,7 @@ impl RevLog {
             return None;
         }
         // A corrupt segment is never rewritten: it stays in place, and no run spans it.
-        let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size { file: s.length, live: s.live() });
+        let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size::of(s, s.length));
         let sizes: Vec<Option<Size>> = sealed.iter().map(size).collect();
         let share = if self.is_low_on_space { SHORT_SHARE } else { ALLOWED_SHARE };
         let max_input = max_bytes.min(REWRITE_MAX_INPUT_BYTES);
@@ -155,6 +163,7 @@ impl RevLog {
             segment_bytes: self.options.segment_bytes,
             next_id: self.next_id.clone(),
             segments,
+            compresses: self.compression.is_active(),
             token,
         })
     }
@@ -239,7 +248,7 @@ impl RevLog {
             return None;
         }
         self.publish(self.table.segments.clone());
-        sparse.extend(self.table.segments.iter().filter(|it| it.live() < it.end() / 4).cloned());
+        sparse.extend(self.table.segments.iter().filter(|it| it.live_stored() < it.end() / 4).cloned());
         Some(RemoveJob { vfs: self.vfs.clone(), dir: self.dir.clone(), names, sparse })
     }
 
@@ -263,9 +272,16 @@ impl RevLog {
 struct Size {
     file: u64,
     live: u64,
+    /// The uncompressed size of the live records, which bounds the size of their copy.
+    decoded: u64,
 }
 
 impl Size {
+    fn of(segment: &Segment, file: u64) -> Self {
+        let live = if segment.copy_would_grow() { file - SEGMENT_HEADER } else { segment.live_stored() };
+        Self { file, live, decoded: segment.live() }
+    }
+
     fn garbage(&self) -> u64 {
         self.file.saturating_sub(self.live + SEGMENT_HEADER)
     }
@@ -284,22 +300,25 @@ fn choose(
     // On a nearly full disk, rewrite even a single segment if it is mostly garbage.
     let slack = if share == SHORT_SHARE { segment_bytes / 2 } else { segment_bytes };
     let too_large = file > live / share.1 * share.0 + slack;
-    let too_many = sealed.len() as u64 > ALLOWED_FILES * file.div_ceil(segment_bytes) + SPARE_FILES;
+    let data: u64 = sealed.iter().flatten().map(|s| s.file.max(s.decoded)).sum();
+    let too_many = sealed.len() as u64 > ALLOWED_FILES * data.div_ceil(segment_bytes) + SPARE_FILES;
     let only_dead = !(may_copy && (too_large || too_many));
     let worth = segment_bytes / FILE_WORTH_DIVISOR;
     let mut best: Option<(u128, u128, std::ops::Range<usize>)> = None;
     for start in 0..sealed.len() {
         let mut input = 0;
         let mut live = 0;
+        let mut decoded = 0;
         let mut garbage = 0;
         for end in start + 1..=sealed.len().min(start + REWRITE_MAX_SEGMENTS) {
             let Some(size) = sealed[end - 1] else { break };
             input += size.file;
             live += size.live;
+            decoded += size.decoded;
             garbage += size.garbage();
             let files = (end - start) as u64;
             // A run also writes at most one segment, which bounds the memory used by its list of moves.
-            let too_much = files > 1 && (input > max_input || live > segment_bytes);
+            let too_much = files > 1 && (input > max_input || decoded > segment_bytes);
             if too_much || only_dead && live > 0 {
                 break;
             }
@@ -327,7 +346,7 @@ impl RewritePlan {
 
     /// Returns the size of the released records.
     pub fn garbage_bytes(&self) -> u64 {
-        self.segments.iter().map(|segment| Size { file: segment.end(), live: segment.live() }.garbage()).sum()
+        self.segments.iter().map(|segment| Size::of(segment, segment.end()).garbage()).sum()
     }
 
     /// Copies the records that `is_live` accepts into new segments and makes them durable. Blocks on disk I/O.
@@ -434,6 +453,12 @@ struct Output {
     next: Option<OutputSegment>,
     new: Vec<Arc<Segment>>,
     moves: Moves,
+    compresses: bool,
+    encoder: Encoder,
+    /// The input, if it is one segment. The planner bounds the output of several.
+    sole_input: Option<Arc<Segment>>,
+    /// The total size of the records so far.
+    bytes: u64,
 }
 
 struct OutputSegment {
@@ -442,6 +467,7 @@ struct OutputSegment {
     /// `written` counts the bytes in the file; `end` also counts buffered records.
     written: u64,
     end: u64,
+    saved: u64,
     first: Revision,
     last: Revision,
     sparse: Vec<SparseEntry>,
@@ -460,6 +486,10 @@ impl Output {
             next: None,
             new: Vec::new(),
             moves: Moves::default(),
+            compresses: plan.compresses,
+            encoder: Encoder::default(),
+            sole_input: plan.segments.first().filter(|_| plan.segments.len() == 1).cloned(),
+            bytes: 0,
         }
     }
 
@@ -469,14 +499,27 @@ impl Output {
 
     fn push(&mut self, old: Location, record: record::Record<'_>) {
         assert!(self.next.is_none(), "a full segment must be written before the next record");
-        let size = old.record_bytes();
-        if self.current.as_ref().is_none_or(|current| current.end + size > self.segment_bytes) {
+        let mut plan = |target: &OutputSegment, buffer: &[u8]| {
+            let raw = Location::raw(target.id, target.end as u32, old.len);
+            if record.tombstone || !self.compresses && old.stored == 0 {
+                return raw;
+            }
+            let contents = Contents { file: target.file.as_deref(), start: target.end - buffer.len() as u64, buffer };
+            if old.stored != 0 {
+                self.encoder.end_backoff();
+            }
+            self.encoder.plan(contents, raw, record.revision, record.payload)
+        };
+        let planned = self.current.as_ref().map(|current| plan(current, &self.buffer));
+        let planned = planned.filter(|new| new.end() <= self.segment_bytes);
+        if planned.is_none() {
             let id = self.next_id.fetch_add(1, Ordering::Relaxed);
             let opened = OutputSegment {
                 id,
                 file: None,
                 written: 0,
                 end: SEGMENT_HEADER,
+                saved: 0,
                 first: record.revision,
                 last: record.revision,
                 sparse: Vec::new(),
@@ -490,16 +533,23 @@ impl Output {
             }
         }
         let target = self.next.as_mut().or(self.current.as_mut()).expect("opened above");
-        let new = Location { segment: target.id, offset: target.end as u32, len: old.len };
-        record::encode(&mut self.buffer, record.revision, record.tombstone, &[record.payload]);
+        let new = planned.unwrap_or_else(|| plan(target, &[]));
+        self.encoder.write(&mut self.buffer, new, record.revision, record.tombstone, &[record.payload]);
         target.cursor.visit(record.revision, target.end, &mut target.sparse);
-        target.end += size;
+        self.bytes += new.stored_bytes();
+        target.end = new.end();
+        target.saved += new.saved_bytes();
         target.last = record.revision;
         self.moves.push(Moved { revision: record.revision, old, new });
     }
 
     /// Writes the buffer, and closes the current segment if it is full.
     fn write(&mut self) -> Result<(), LogError> {
+        if let Some(input) = self.sole_input.as_ref().filter(|input| SEGMENT_HEADER + self.bytes > input.length) {
+            input.note_growing_copy();
+            let error = io::Error::other("a copy of its live records would be larger, so the segment is kept");
+            return Err(LogError::io(&input.name, "rewrite")(error));
+        }
         let Some(current) = &mut self.current else { return Ok(()) };
         let bytes = if self.next.is_some() { &self.buffer[..self.split] } else { &self.buffer[..] };
         current.write(&mut self.files, bytes)?;
@@ -521,8 +571,9 @@ impl Output {
         let name = segment::file_name(current.id);
         let file = current.file.expect("a segment that was written has a file");
         file.sync_data().map_err(LogError::io(&name, "sync"))?;
-        let live = current.end - SEGMENT_HEADER;
-        let growth = Growth { end: current.end, last: current.last, live, sparse: current.sparse };
+        let live = current.end - SEGMENT_HEADER + current.saved;
+        let growth =
+            Growth { end: current.end, last: current.last, live, saved: current.saved, sparse: current.sparse };
         let segment = Segment::new(current.id, file, current.end, current.first, growth);
         segment.set_synced(current.end);
         self.new.push(Arc::new(segment));

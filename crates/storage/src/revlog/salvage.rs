@@ -3,30 +3,69 @@
 use std::io;
 
 use super::{
-    RECORD_HEADER, Record,
+    Location, RECORD_HEADER, Record,
+    compressed::{Contents, Fault},
     record::{self, Parsed},
     segment::SEGMENT_HEADER,
 };
-use crate::vfs::File;
+use crate::{revision::Revision, vfs::File};
 
-/// Passes every intact record of a segment to `each`, with the offset of its payload. Returns the offset of the first
-/// corrupt or torn record, if there is one.
+/// A record whose stored bytes are intact.
+pub enum Salvaged<'a> {
+    /// The location's segment ID is 0.
+    Record(Record<'a>, Location),
+    /// A compressed put that cannot be decoded because of the corruption at `offset`, which is normally in its frame.
+    Undecodable { revision: Revision, key: &'a [u8], offset: u64 },
+}
+
+/// Like [`salvage_segment`], but passes only the readable records, each with the offset of its body.
+pub fn scan_segment(file: &dyn File, mut each: impl FnMut(Record<'_>, u64)) -> io::Result<Option<u64>> {
+    salvage_segment(file, |found| {
+        if let Salvaged::Record(record, location) = found {
+            each(record, u64::from(location.offset) + RECORD_HEADER as u64);
+        }
+    })
+}
+
+/// Verifies a record that [`salvage_segment`] found and passes it to `f`.
+pub fn read_record<R>(file: &dyn File, location: Location, f: impl FnOnce(Record<'_>) -> R) -> io::Result<R> {
+    Contents::of(file).read(location, f).map_err(|fault| match fault {
+        Fault::Corrupt(offset) => io::Error::other(format!("the record at offset {offset} is corrupt")),
+        Fault::Io(error) => error,
+    })
+}
+
+/// Passes every intact record of a segment to `each`. Returns the offset of the first corrupt or torn record, if there
+/// is one.
 ///
 /// A corrupt record is skipped using its length field. If that is corrupt too, the rest of the file is not read:
 /// searching for the next record could mistake a client's value for one.
-pub fn scan_segment(file: &dyn File, mut each: impl FnMut(Record<'_>, u64)) -> io::Result<Option<u64>> {
+pub fn salvage_segment(file: &dyn File, mut each: impl FnMut(Salvaged<'_>)) -> io::Result<Option<u64>> {
     let (len, mut at, mut corruption) = (file.len()? as usize, SEGMENT_HEADER as usize, None);
     file.view(0, len, &mut |bytes| {
         while let Some(rest) = bytes.get(at..).filter(|rest| rest.iter().any(|byte| *byte != 0)) {
-            if let Parsed::Record(record) = record::parse(rest) {
-                each(record, (at + RECORD_HEADER) as u64);
-                at += RECORD_HEADER + record.payload.len();
-                continue;
+            let next = rest.get(..RECORD_HEADER).map_or(len, |header| at + RECORD_HEADER + record::peek(header).0);
+            match record::parse(rest) {
+                Parsed::Record(record) => {
+                    each(Salvaged::Record(record, Location::raw(0, at as u32, record.payload.len() as u32)));
+                }
+                Parsed::Compressed(record) => {
+                    let (contents, location) =
+                        (Contents { buffer: bytes, ..Contents::default() }, record.location(0, at as u32));
+                    let decoded = contents.decode(record, at as u64, |it| each(Salvaged::Record(it, location)));
+                    if let Err(Fault::Corrupt(offset)) = decoded {
+                        corruption.get_or_insert(offset);
+                        each(Salvaged::Undecodable { revision: record.revision, key: record.key(), offset });
+                    }
+                }
+                Parsed::Partial(_) | Parsed::Bad => {
+                    corruption.get_or_insert(at as u64);
+                    if !matches!(bytes.get(next..).map(record::parse), Some(Parsed::Record(_) | Parsed::Compressed(_)))
+                    {
+                        break;
+                    }
+                }
             }
-            corruption.get_or_insert(at as u64);
-            let next = rest.get(..RECORD_HEADER).map(|header| at + RECORD_HEADER + record::peek(header).0);
-            let is_record = |next: &usize| matches!(bytes.get(*next..).map(record::parse), Some(Parsed::Record(_)));
-            let Some(next) = next.filter(is_record) else { break };
             at = next;
         }
     })?;

@@ -15,6 +15,7 @@ use std::{
 
 use super::{
     Cold, Location, LogError, Record,
+    compressed::{Contents, Fault},
     record::{self, Parsed, RECORD_HEADER},
 };
 use crate::{
@@ -30,8 +31,10 @@ pub struct SegmentInfo {
     pub last: Revision,
     /// File offset of the end of the last record.
     pub bytes: u64,
-    /// Total size of the unreleased records.
+    /// Total uncompressed size of the unreleased records.
     pub live_bytes: u64,
+    /// The part of `live_bytes` that compression saves.
+    pub saved_bytes: u64,
 }
 
 /// Length of the header: magic (8 bytes) | format version u32 | segment ID u32 | CRC-32C u32 of these fields | zeros.
@@ -70,8 +73,11 @@ pub(crate) struct Segment {
     end: AtomicU64,
     /// All bytes below this offset are durable.
     synced: AtomicU64,
-    /// Total size of the unreleased records. Only the writer updates it.
+    /// See [`SegmentInfo`]. Only the writer updates these.
     live: AtomicU64,
+    saved: AtomicU64,
+    /// The live bytes when a rewrite last outgrew this segment, or `u64::MAX`.
+    outgrown_at: AtomicU64,
     /// Set when a reader finds a corrupt record.
     corrupt: AtomicBool,
     tail: Mutex<Tail>,
@@ -100,6 +106,7 @@ pub(crate) struct Growth {
     pub(crate) end: u64,
     pub(crate) last: Revision,
     pub(crate) live: u64,
+    pub(crate) saved: u64,
     pub(crate) sparse: Vec<SparseEntry>,
 }
 
@@ -135,6 +142,8 @@ impl Segment {
             end: AtomicU64::new(growth.end),
             synced: AtomicU64::new(0),
             live: AtomicU64::new(growth.live),
+            saved: AtomicU64::new(growth.saved),
+            outgrown_at: AtomicU64::new(u64::MAX),
             corrupt: AtomicBool::new(false),
             tail: Mutex::new(Tail::new(growth.last, SEGMENT_HEADER, growth.sparse)),
         }
@@ -188,6 +197,8 @@ impl Segment {
             // The records are durable, although the truncation of the active segment is not.
             synced: AtomicU64::new(info.bytes),
             live: AtomicU64::new(info.live_bytes),
+            saved: AtomicU64::new(info.saved_bytes),
+            outgrown_at: AtomicU64::new(u64::MAX),
             corrupt: AtomicBool::new(false),
             tail: Mutex::new(Tail::new(info.last, info.bytes, Vec::new())),
         })
@@ -201,6 +212,8 @@ impl Segment {
             end: self.end().into(),
             synced: self.synced().into(),
             live: self.live().into(),
+            saved: self.saved().into(),
+            outgrown_at: u64::MAX.into(),
             corrupt: self.is_corrupt().into(),
             tail: Mutex::new(self.tail().clone()),
             ..*self
@@ -214,6 +227,7 @@ impl Segment {
         tail.sparse.extend(growth.sparse);
         drop(tail);
         self.live.fetch_add(growth.live, Ordering::Relaxed);
+        self.saved.store(self.saved() + growth.saved, Ordering::Relaxed);
         self.end.store(growth.end, Ordering::Release);
     }
 
@@ -226,17 +240,38 @@ impl Segment {
         self.live.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_live(&self, bytes: u64) {
-        self.live.store(bytes, Ordering::Relaxed);
+    pub(crate) fn saved(&self) -> u64 {
+        self.saved.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn add_live(&self, bytes: u64) {
-        self.live.fetch_add(bytes, Ordering::Relaxed);
+    /// Returns the space that the unreleased records take in the file.
+    pub(crate) fn live_stored(&self) -> u64 {
+        self.live().saturating_sub(self.saved())
+    }
+
+    pub(crate) fn note_growing_copy(&self) {
+        self.outgrown_at.store(self.live(), Ordering::Relaxed);
+    }
+
+    /// Returns whether a rewrite is expected to take more space than it frees.
+    pub(crate) fn copy_would_grow(&self) -> bool {
+        self.live() > self.outgrown_at.load(Ordering::Relaxed) / 2
+    }
+
+    pub(crate) fn clear_live(&self) {
+        self.live.store(0, Ordering::Relaxed);
+        self.saved.store(0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn add_live(&self, location: Location) {
+        self.live.fetch_add(location.record_bytes(), Ordering::Relaxed);
+        self.saved.store(self.saved() + location.saved_bytes(), Ordering::Relaxed);
     }
 
     /// Subtracts a record's size from the live bytes.
-    pub(crate) fn release(&self, bytes: u64) {
-        let live = self.live();
+    pub(crate) fn release(&self, location: Location) {
+        self.saved.store(self.saved().saturating_sub(location.saved_bytes()), Ordering::Relaxed);
+        let (live, bytes) = (self.live(), location.record_bytes());
         debug_assert!(live >= bytes, "{}: {bytes} bytes released, {live} live", self.name);
         self.live.store(live.saturating_sub(bytes), Ordering::Relaxed);
     }
@@ -250,8 +285,8 @@ impl Segment {
     }
 
     pub(crate) fn info(&self) -> SegmentInfo {
-        let last = self.tail().last;
-        SegmentInfo { id: self.id, first: self.first, last, bytes: self.end(), live_bytes: self.live() }
+        let (last, live_bytes, saved_bytes) = (self.tail().last, self.live(), self.saved());
+        SegmentInfo { id: self.id, first: self.first, last, bytes: self.end(), live_bytes, saved_bytes }
     }
 
     /// Verifies the record at `location` and passes it to `f`.
@@ -260,25 +295,39 @@ impl Segment {
         if location.end() > self.end() {
             return Err(self.corrupt(u64::from(location.offset)));
         }
-        let mut f = Some(f);
-        let mut result = None;
-        self.file
-            .view(u64::from(location.offset), location.record_bytes() as usize, &mut |bytes| {
-                if let Parsed::Record(record) = record::parse(bytes)
-                    && record.payload.len() == location.len as usize
-                    && let Some(f) = f.take()
-                {
-                    result = Some(f(record));
-                }
-            })
-            .map_err(LogError::io(&self.name, "read"))?;
-        result.ok_or_else(|| self.corrupt(u64::from(location.offset)))
+        Contents::of(self.file.as_ref()).read(location, f).map_err(|fault| self.error(fault))
     }
 
-    /// Pending records, which lie beyond the end, are in memory.
     #[inline]
     pub(crate) fn is_cached(&self, location: Location) -> bool {
-        location.end() > self.end() || self.file.is_cached(u64::from(location.offset), location.record_bytes())
+        self.is_record_cached(location) && self.cold_frame(location).is_none()
+    }
+
+    /// Ignores the record's frame. Pending records, which lie beyond the end, are in memory.
+    #[inline]
+    pub(crate) fn is_record_cached(&self, location: Location) -> bool {
+        location.end() > self.end() || self.file.is_cached(u64::from(location.offset), location.stored_bytes())
+    }
+
+    /// Returns the offset and length of the bytes to load, if the record is a delta whose frame is not in memory.
+    #[inline]
+    pub(crate) fn cold_frame(&self, location: Location) -> Option<(u64, u64)> {
+        let (offset, len) = location.frame_range()?;
+        let len = len.min(self.end().saturating_sub(offset));
+        (len > 0 && !self.file.is_cached(offset, len)).then_some((offset, len))
+    }
+
+    /// Returns the frames that are not in memory for the records in `bytes`, which are at offset `at`.
+    fn cold_frames(&self, mut bytes: &[u8], mut at: u64) -> Cold {
+        let mut ranges = Vec::new();
+        while let parsed @ (Parsed::Record(_) | Parsed::Compressed(_)) = record::parse(bytes) {
+            if let Parsed::Compressed(record) = parsed {
+                ranges.extend(self.cold_frame(record.location(self.id, at as u32)));
+            }
+            let size = RECORD_HEADER + record::peek(bytes).0;
+            (bytes, at) = (&bytes[size..], at + size as u64);
+        }
+        Cold::frames(&self.file, ranges)
     }
 
     /// Prepares to view `len` bytes at `at`, in a walk that ends at `to`.
@@ -293,7 +342,7 @@ impl Segment {
 
     #[inline]
     pub(crate) fn prefetch(&self, location: Location) {
-        self.file.prefetch(u64::from(location.offset), location.record_bytes() as usize);
+        self.file.prefetch(u64::from(location.offset), location.stored_bytes() as usize);
     }
 
     pub(crate) fn release_pages(&self) {
@@ -308,15 +357,21 @@ impl Segment {
         to: u64,
         f: impl FnMut(Location, Record<'_>) -> ControlFlow<()>,
     ) -> Result<u64, LogError> {
-        self.walk_with(from, to, true, f)
+        self.walk_with(from, to, Some(Revision::default()), true, f)
     }
 
-    /// Like [`Segment::walk`], but unless it `may_block`, fails with [`LogError::Cold`] instead of waiting for the
-    /// disk.
+    /// Like [`Segment::walk`], but verifies only the stored bytes, and decodes nothing.
+    pub(crate) fn check(&self, from: u64, to: u64) -> Result<u64, LogError> {
+        self.walk_with(from, to, None, true, |_, _| ControlFlow::Continue(()))
+    }
+
+    /// Like [`Segment::walk`], but decodes and passes only the records from revision `first` onward, if it is given.
+    /// Unless it `may_block`, fails with [`LogError::Cold`] instead of waiting for the disk.
     pub(crate) fn walk_with(
         &self,
         from: u64,
         to: u64,
+        first: Option<Revision>,
         may_block: bool,
         mut f: impl FnMut(Location, Record<'_>) -> ControlFlow<()>,
     ) -> Result<u64, LogError> {
@@ -329,34 +384,41 @@ impl Segment {
             let mut pos = 0;
             let mut stopped = false;
             let mut needed = None;
-            let mut bad = false;
-            self.file
-                .view(at, window.min(remaining) as usize, &mut |bytes| {
-                    while pos < bytes.len() {
-                        let record = match record::parse(&bytes[pos..]) {
-                            Parsed::Record(record) if previous < Some(record.revision) => record,
-                            Parsed::Partial(size) => {
-                                needed = Some(size as u64);
-                                return;
-                            }
-                            Parsed::Record(_) | Parsed::Bad => {
-                                bad = true;
-                                return;
-                            }
-                        };
-                        previous = Some(record.revision);
-                        let offset = (at + pos as u64) as u32;
-                        let location = Location { segment: self.id, offset, len: record.payload.len() as u32 };
-                        pos += RECORD_HEADER + record.payload.len();
-                        if f(location, record).is_break() {
-                            stopped = true;
-                            return;
-                        }
+            let mut visit = |bytes: &[u8]| {
+                while pos < bytes.len() && !stopped {
+                    let (rest, offset) = (&bytes[pos..], at + pos as u64);
+                    let parsed = record::parse(rest);
+                    if let Parsed::Partial(size) = parsed {
+                        needed = Some(size as u64);
+                        break;
                     }
-                })
+                    let (len, revision) = record::peek(rest);
+                    let flow = match parsed {
+                        Parsed::Bad | Parsed::Partial(_) => return Err(self.corrupt(offset)),
+                        _ if previous >= Some(revision) => return Err(self.corrupt(offset)),
+                        _ if first.is_none_or(|first| revision < first) => ControlFlow::Continue(()),
+                        Parsed::Record(record) => f(Location::raw(self.id, offset as u32, len as u32), record),
+                        Parsed::Compressed(record) => {
+                            let location = record.location(self.id, offset as u32);
+                            if !may_block && self.cold_frame(location).is_some() {
+                                return Err(LogError::Cold(self.cold_frames(rest, offset)));
+                            }
+                            let contents = Contents { file: Some(self.file.as_ref()), start: at, buffer: bytes };
+                            contents.decode(record, offset, |it| f(location, it)).map_err(|fault| self.error(fault))?
+                        }
+                    };
+                    (previous, stopped) = (Some(revision), flow.is_break());
+                    pos += RECORD_HEADER + len;
+                }
+                Ok(())
+            };
+            let mut visited = Ok(());
+            self.file
+                .view(at, window.min(remaining) as usize, &mut |bytes| visited = visit(bytes))
                 .map_err(LogError::io(&self.name, "read"))?;
+            visited?;
             at += pos as u64;
-            if bad || needed.is_some_and(|needed| needed > to - at) {
+            if needed.is_some_and(|needed| needed > to - at) {
                 return Err(self.corrupt(at));
             }
             if stopped {
@@ -398,7 +460,7 @@ impl Segment {
     fn find_more(&self, last: Option<SparseEntry>, at: u64, to: u64) -> Result<(), LogError> {
         let Some((entries, behind)) = self.walk_headers(last, at, to)? else {
             // A header is corrupt. Use the checksums to find out which one.
-            let at = self.walk(SEGMENT_HEADER, to, |_, _| ControlFlow::Continue(()))?;
+            let at = self.check(SEGMENT_HEADER, to)?;
             return Err(self.corrupt(at));
         };
         let mut tail = self.tail();
@@ -463,6 +525,13 @@ impl Segment {
     pub(crate) fn corrupt(&self, offset: u64) -> LogError {
         self.corrupt.store(true, Ordering::Relaxed);
         LogError::Corrupt { file: self.name.clone(), offset }
+    }
+
+    pub(super) fn error(&self, fault: Fault) -> LogError {
+        match fault {
+            Fault::Corrupt(offset) => self.corrupt(offset),
+            Fault::Io(error) => LogError::io(&self.name, "read")(error),
+        }
     }
 
     fn tail(&self) -> MutexGuard<'_, Tail> {

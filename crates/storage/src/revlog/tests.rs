@@ -1,5 +1,6 @@
 //! Tests appending, flushing, reading, scanning and opening, and provides helpers for the other tests.
 
+mod compression;
 mod crash;
 mod damage;
 mod failure;

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cetera_bugs::{Bug, is_injected};
 
-use super::WalEntry;
-use crate::crc;
+use super::{WalEntry, stream};
+use crate::{compression::Block, crc};
 
 /// Alignment of batches, in bytes.
 pub(super) const ALIGN: u64 = 8;
@@ -15,6 +15,8 @@ pub(super) const FLAG_OPEN: u32 = 1;
 pub(super) const FLAG_FIRST: u32 = 2;
 /// Marks a restart, which invalidates everything before this batch. The payload starts with the restart index.
 pub(super) const FLAG_RESTART: u32 = 4;
+/// Marks a batch whose entry data is compressed, and follows the last entry header.
+const FLAG_COMPRESSED: u32 = 8;
 
 const FORMAT: u32 = 1;
 pub(crate) const SEGMENT_MAGIC: &[u8; 8] = b"cetera-w";
@@ -130,8 +132,12 @@ impl Encoded {
         restart: Option<u64>,
         state: Option<&Bytes>,
         entries: &[WalEntry],
+        compressed: Option<Vec<u8>>,
     ) -> Self {
-        let payload = payload_bytes(restart, state, entries);
+        let payload = match &compressed {
+            Some(data) => payload_bytes(restart, state, &[]) + (entries.len() * ENTRY_HEADER_BYTES + data.len()) as u64,
+            None => payload_bytes(restart, state, entries),
+        };
         let mut buf = Vec::with_capacity(BATCH_HEADER_BYTES as usize + entries.len() * 512);
         buf.extend_from_slice(BATCH_MAGIC);
         buf.extend_from_slice(&[0; 4]);
@@ -145,7 +151,8 @@ impl Encoded {
         buf.extend_from_slice(&(entries.len() as u32).to_le_bytes());
         buf.extend_from_slice(&header.last_index.to_le_bytes());
         buf.extend_from_slice(&state.map_or(0, |state| state.len() as u32 + 1).to_le_bytes());
-        let flags = header.flags | restart.map_or(0, |_| FLAG_RESTART);
+        let flags =
+            header.flags | restart.map_or(0, |_| FLAG_RESTART) | compressed.as_ref().map_or(0, |_| FLAG_COMPRESSED);
         buf.extend_from_slice(&flags.to_le_bytes());
         debug_assert_eq!(buf.len() as u64, BATCH_HEADER_BYTES);
         if let Some(index) = restart {
@@ -157,12 +164,13 @@ impl Encoded {
             buf.extend_from_slice(&entry.index.to_le_bytes());
             buf.extend_from_slice(&entry.term.to_le_bytes());
             buf.extend_from_slice(&(entry.data.len() as u32).to_le_bytes());
-            if entry.data.len() < COPY_BELOW_BYTES {
-                buf.extend_from_slice(&entry.data);
-            } else {
-                long.push((buf.len(), entry.data.clone()));
+            match compressed {
+                Some(_) => {}
+                None if entry.data.len() < COPY_BELOW_BYTES => buf.extend_from_slice(&entry.data),
+                None => long.push((buf.len(), entry.data.clone())),
             }
         }
+        long.extend(compressed.map(|data| (buf.len(), data.into())));
         let padding = payload.next_multiple_of(ALIGN) - payload;
         buf.extend_from_slice(&[0; ALIGN as usize][..padding as usize]);
         let end = u64::from(header.offset) + BATCH_HEADER_BYTES + payload + padding;
@@ -268,18 +276,50 @@ impl Batch<'_> {
         restarts.then(|| u64_at(self.payload, 0))
     }
 
-    /// Passes each entry to `entry` and returns the hard state. Returns `None` if the payload's lengths are
-    /// inconsistent.
-    pub(super) fn contents(&self, mut entry: impl FnMut(u64, u64, &[u8])) -> Option<Option<Bytes>> {
+    /// If the batch is compressed, returns the offset of its stream's first batch, and its block.
+    pub(super) fn block(&self) -> Option<(u64, Block<'_>)> {
+        stream::parse(self.compressed_data()?)
+    }
+
+    /// Returns the number of bytes that compression saves.
+    pub(super) fn saved_bytes(&self) -> u64 {
+        let both = self.block().zip(self.compressed_data());
+        both.map_or(0, |((_, block), data)| block.decoded_len.saturating_sub(data.len()) as u64)
+    }
+
+    fn compressed_data(&self) -> Option<&[u8]> {
+        let (_, entries) = self.split().filter(|_| self.header.flags & FLAG_COMPRESSED != 0)?;
+        entries.get((self.entries as usize).checked_mul(ENTRY_HEADER_BYTES)?..)
+    }
+
+    /// Returns the hard state and the bytes that follow it.
+    fn split(&self) -> Option<(&[u8], &[u8])> {
         let restart = if self.header.flags & FLAG_RESTART != 0 { RESTART_BYTES } else { 0 };
-        let (state, mut rest) = self.payload.get(restart..)?.split_at_checked(self.state_len.unwrap_or(0))?;
+        self.payload.get(restart..)?.split_at_checked(self.state_len.unwrap_or(0))
+    }
+
+    /// Passes each entry to `entry` and returns the hard state. Returns `None` if the payload's lengths are
+    /// inconsistent. Compressed entries take their data from the `decoded` block, or are empty without it.
+    pub(super) fn contents(
+        &self,
+        decoded: Option<&[u8]>,
+        mut entry: impl FnMut(u64, u64, &[u8]),
+    ) -> Option<Option<Bytes>> {
+        let (state, mut rest) = self.split()?;
+        let (is_compressed, mut at) = (self.header.flags & FLAG_COMPRESSED != 0, 0);
         for _ in 0..self.entries {
-            let (fixed, tail) = rest.split_at_checked(ENTRY_HEADER_BYTES)?;
-            let (data, tail) = tail.split_at_checked(u32_at(fixed, 16) as usize)?;
+            let fixed = rest.split_off(..ENTRY_HEADER_BYTES)?;
+            let len = u32_at(fixed, 16) as usize;
+            let data = match decoded {
+                _ if !is_compressed => rest.split_off(..len)?,
+                Some(decoded) => decoded.get(at..at + len)?,
+                None => &[],
+            };
             entry(u64_at(fixed, 0), u64_at(fixed, 8), data);
-            rest = tail;
+            at += len;
         }
-        rest.is_empty().then(|| self.state_len.map(|_| Bytes::copy_from_slice(state)))
+        let is_whole = if is_compressed { self.block()?.1.decoded_len == at } else { rest.is_empty() };
+        is_whole.then(|| self.state_len.map(|_| Bytes::copy_from_slice(state)))
     }
 }
 

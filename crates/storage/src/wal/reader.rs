@@ -17,11 +17,12 @@ use bytes::Bytes;
 
 use super::{
     WalEntry, WalError,
-    format::{BATCH_HEADER_BYTES, Position, batch_bytes, read_batch_at},
+    format::{BATCH_HEADER_BYTES, Batch, Position, batch_bytes, read_batch_at},
 };
+use crate::compression::Decompressor;
 use crate::vfs::{File, Vfs, copy_file};
 
-/// Approximate number of log bytes per sparse index entry.
+/// Approximate number of uncompressed log bytes per sparse index entry.
 pub(super) const SPARSE_BYTES: u64 = 64 << 10;
 /// A read may stop short of its limit after this many extents that a rollover or an override has cut off.
 const SHORT_EXTENTS_MAX: usize = 1_024;
@@ -44,6 +45,8 @@ pub(super) struct Map {
     /// The first index and the term of each run of entries with the same term.
     terms: VecDeque<(u64, u64)>,
     files: BTreeMap<u64, Held>,
+    /// The bytes that compression has saved in all batches so far.
+    pub(super) saved: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -51,6 +54,8 @@ struct Extent {
     first: u64,
     /// Position of the batch that contains entry `first`.
     at: Position,
+    /// [`Map::saved`] before that batch.
+    saved: u64,
 }
 
 #[derive(Clone)]
@@ -71,26 +76,27 @@ impl Map {
     }
 
     /// Records the batch that starts at `at` and ends at `end`. `entries` yields its indexes and terms.
-    pub(super) fn append(&mut self, at: Position, end: u64, entries: impl Iterator<Item = (u64, u64)>) {
+    pub(super) fn append(&mut self, at: Position, end: u64, saved: u64, entries: impl Iterator<Item = (u64, u64)>) {
         let mut first = true;
         for (index, term) in entries {
             let mut new = false;
             if first {
                 first = false;
                 new = self.cut(index);
-                new |= self
-                    .extents
-                    .back()
-                    .is_none_or(|last| last.at.sequence != at.sequence || at.offset - last.at.offset >= SPARSE_BYTES);
+                new |= self.extents.back().is_none_or(|last| {
+                    last.at.sequence != at.sequence
+                        || at.offset - last.at.offset + self.saved - last.saved >= SPARSE_BYTES
+                });
             }
             if new {
-                self.extents.push_back(Extent { first: index, at });
+                self.extents.push_back(Extent { first: index, at, saved: self.saved });
             }
             if self.terms.back().is_none_or(|(_, last)| *last != term) {
                 self.terms.push_back((index, term));
             }
             self.last = index;
         }
+        self.saved += saved;
         if let Some(held) = self.files.get_mut(&at.sequence) {
             held.end = end;
         }
@@ -178,13 +184,23 @@ impl WalReader {
         self.map().terms.iter().copied().collect()
     }
 
-    /// Returns the approximate number of log bytes from the entry at `index` to the end.
+    /// Returns the approximate uncompressed size of the log from the entry at `index` to the end.
     pub fn bytes_from(&self, index: u64) -> u64 {
+        let (stored, saved) = self.sizes_from(index);
+        stored + saved
+    }
+
+    /// Like [`WalReader::bytes_from`], but returns the size in the files.
+    pub fn stored_bytes_from(&self, index: u64) -> u64 {
+        self.sizes_from(index).0
+    }
+
+    fn sizes_from(&self, index: u64) -> (u64, u64) {
         let map = self.map();
         let at = map.extents.partition_point(|extent| extent.first <= index);
-        let Some(extent) = at.checked_sub(1).or(Some(0)).and_then(|at| map.extents.get(at)) else { return 0 };
-        let from = extent.at.sequence;
-        map.files.range(from..).map(|(_, held)| held.end).sum::<u64>().saturating_sub(extent.at.offset)
+        let Some(extent) = map.extents.get(at.saturating_sub(1)) else { return (0, 0) };
+        let files = map.files.range(extent.at.sequence..).map(|(_, held)| held.end).sum::<u64>();
+        (files.saturating_sub(extent.at.offset), map.saved - extent.saved)
     }
 
     /// Returns whether the log contains the entry with this index and term, or begins right after it.
@@ -234,7 +250,7 @@ impl WalReader {
     }
 
     /// Passes the entries in `low..high` to `each` until it breaks, and returns the break value. Blocks on disk I/O,
-    /// and buffers [`SPARSE_BYTES`] or one batch, whichever is larger.
+    /// and buffers [`SPARSE_BYTES`] or one batch, whichever is larger, and the history of a compressed stream.
     ///
     /// # Errors
     /// [`WalError::Gap`] if the entries are not, or are no longer, in the log. Other errors come from the disk.
@@ -255,7 +271,7 @@ impl WalReader {
             let files: BTreeMap<u64, Held> = map.files.range(sequences).map(|(k, held)| (*k, held.clone())).collect();
             (extents, files, map.salt)
         };
-        let mut window = Window::default();
+        let (mut window, mut decoder) = (Window::default(), Decoder::default());
         for (nth, extent) in extents.iter().enumerate() {
             let stop = extents.get(nth + 1).map_or(high, |next| next.first).min(high);
             let mut next = low.max(extent.first);
@@ -265,7 +281,8 @@ impl WalReader {
                 let batch = window.batch(held, at)?;
                 let parsed = read_batch_at(batch, at.offset, at.sequence, salt).ok_or_else(|| gone(next))?;
                 let mut broken = None;
-                let whole = parsed.contents(|index, term, data| {
+                let decoded = decoder.decode(held, &parsed, salt)?.ok_or_else(|| gone(next))?;
+                let whole = parsed.contents(Some(decoded), |index, term, data| {
                     if index == next && next < stop && broken.is_none() {
                         broken = each(WalEntry { index, term, data: Bytes::copy_from_slice(data) }).break_value();
                         next += 1;
@@ -284,6 +301,47 @@ impl WalReader {
 
 fn gone(index: u64) -> WalError {
     WalError::Gap { expected: index, found: 0 }
+}
+
+/// Decodes compressed batches.
+#[derive(Default)]
+struct Decoder {
+    decompressor: Decompressor,
+    /// The first batch of the current stream, and the offset up to which it has been read.
+    start: Position,
+    next: u64,
+    window: Window,
+    decoded: Vec<u8>,
+}
+
+impl Decoder {
+    /// Returns the decoded block of `batch`, which is empty if it has none. Reads the earlier batches of its stream as
+    /// needed, and returns `None` if one is corrupt or has been overwritten.
+    fn decode(&mut self, held: &Held, batch: &Batch<'_>, salt: u64) -> Result<Option<&[u8]>, WalError> {
+        let (sequence, offset) = (batch.header.sequence, u64::from(batch.header.offset));
+        let Some((start, block)) = batch.block() else {
+            if (self.start.sequence, self.next) == (sequence, offset) {
+                self.next = batch.end;
+            }
+            return Ok(Some(&[]));
+        };
+        let start = Position { sequence, offset: start };
+        if self.start != start || self.next > offset {
+            (self.start, self.next) = (start, start.offset);
+        }
+        while self.next < offset {
+            let bytes = self.window.batch(held, Position { sequence, offset: self.next })?;
+            let Some(earlier) = read_batch_at(bytes, self.next, sequence, salt) else { return Ok(None) };
+            if earlier.block().is_some_and(|(_, block)| self.decompressor.decompress(block, |_| {}).is_none()) {
+                return Ok(None);
+            }
+            self.next = earlier.end;
+        }
+        self.next = batch.end;
+        self.decoded.clear();
+        let done = self.decompressor.decompress(block, |piece| self.decoded.extend_from_slice(piece));
+        Ok(done.map(|()| &self.decoded[..]))
+    }
 }
 
 /// A read buffer that avoids a separate read for each small batch.

@@ -213,7 +213,7 @@ impl Reader {
         let before = last_index;
         let mut terms = Vec::new();
         let at = Position { sequence: found.sequence, offset: found.end };
-        let state = batch.contents(|index, term, _| {
+        let state = batch.contents(None, |index, term, _| {
             last_index = index;
             terms.push((index, term));
             found.highest_index = found.highest_index.max(index);
@@ -226,7 +226,7 @@ impl Reader {
         if state.is_some() {
             self.state = state;
         }
-        self.map.append(at, batch.end, terms.into_iter());
+        self.map.append(at, batch.end, batch.saved_bytes(), terms.into_iter());
         found.end = batch.end;
         self.cursor = Some(Cursor {
             at: Position { sequence: found.sequence, offset: batch.end },

@@ -13,7 +13,7 @@ type Script<'a> = &'a [(i64, i64, bool)];
 fn tree(script: Script<'_>) -> Tree {
     let mut revisions: Vec<KeyRevision> = Vec::new();
     for (at, (main, sub, put)) in script.iter().enumerate() {
-        let location = Location { segment: 0, offset: at as u32, len: 1 };
+        let location = Location::raw(0, at as u32, 1);
         let tombstone = KeyRevision::tombstone(Revision::new(*main, *sub), location);
         revisions.insert(0, if *put { KeyRevision { created: 2, version: 1, ..tombstone } } else { tombstone });
     }

@@ -57,7 +57,7 @@ impl Random {
         let segment = self.rarely(32, location.segment.into()) as u32;
         let offset = self.rarely(32, u64::from(location.offset) + location.record_bytes()) as u32;
         let len = if self.below(20) == 0 { self.below(40_000) } else { self.below(500) };
-        self.last = KeyRevision::tombstone(modified, Location { segment, offset, len: self.rarely(32, len) as u32 });
+        self.last = KeyRevision::tombstone(modified, Location::raw(segment, offset, self.rarely(32, len) as u32));
         self.last
     }
 
@@ -294,7 +294,7 @@ fn keys_compare_equally_however_they_are_split() {
 fn a_snapshot_is_read_while_the_writer_writes() {
     let mut tree = Tree::new();
     let put = |tree: &mut Tree, main: i64, key: i64| {
-        let location = Location { segment: 0, offset: main as u32, len: 1 };
+        let location = Location::raw(0, main as u32, 1);
         let revision = KeyRevision { modified: Revision::new(main, 0), created: 2, version: 1, location };
         tree.push(&key.to_be_bytes(), |_| revision);
     };

@@ -78,7 +78,7 @@ impl<'a> Sender<'a> {
             outlet: None,
             pipeline: None,
             written_at: Instant::now(),
-            _connected: Connected::begin(link, None),
+            _connected: Connected::begin(link, None, Default::default()),
         }
     }
 

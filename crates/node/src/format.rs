@@ -1,0 +1,61 @@
+//! Raises the data directory's format once the cluster allows compression, and then lets compression start.
+//!
+//! Invariant: the format is durable before the directory holds a compressed state or log entry. Members raise it
+//! whatever their own setting, because they may receive compressed segments.
+
+use std::path::Path;
+
+use cetera_state::State;
+use cetera_state::version::COMPRESSION_FEATURE_LEVEL;
+use cetera_storage::compression::Compression;
+use cetera_storage::datadir;
+use cetera_storage::vfs::Vfs;
+
+use crate::job::Job;
+
+const RETRY_MS: u64 = 5_000;
+
+pub(crate) struct Format {
+    pub(crate) compression: Compression,
+    is_raised: bool,
+    /// No attempt is made before this time. It is 0 before the first, and `u64::MAX` while a job runs.
+    not_before_ms: u64,
+}
+
+impl Format {
+    pub(crate) fn new(compression: Compression) -> Self {
+        Self { compression, is_raised: false, not_before_ms: 0 }
+    }
+
+    /// Makes the first attempt without a job. Returns whether the format is raised.
+    pub(crate) fn raise_during_recovery(&mut self, vfs: &dyn Vfs, member: &Path, state: &State) -> bool {
+        if self.not_before_ms == 0 && allows_compression(state) {
+            // After a failure, the job reports the error.
+            (self.is_raised, self.not_before_ms) = (datadir::allow_compression(vfs, member).is_ok(), 1);
+            self.compression.permit(self.is_raised);
+        }
+        self.is_raised
+    }
+
+    /// Starts or stops compression as `state` allows. Returns the job that raises the format, if one is due.
+    pub(crate) fn follow(&mut self, state: &State, now_ms: u64) -> Option<Job> {
+        self.compression.permit(self.is_raised && allows_compression(state));
+        (!self.is_raised && allows_compression(state) && now_ms >= self.not_before_ms).then(|| {
+            self.not_before_ms = u64::MAX;
+            Job::RaiseFormat
+        })
+    }
+
+    pub(crate) fn raised(&mut self) {
+        self.is_raised = true;
+    }
+
+    pub(crate) fn failed(&mut self, now_ms: u64) {
+        self.not_before_ms = now_ms + RETRY_MS;
+    }
+}
+
+/// A migrating cluster has feature level 0, so it never does.
+pub(crate) fn allows_compression(state: &State) -> bool {
+    state.feature_level() >= COMPRESSION_FEATURE_LEVEL
+}
