@@ -9,6 +9,7 @@ pub mod allocation;
 mod apply;
 mod bolt;
 mod checkpoint;
+mod compression;
 mod config;
 mod ctl;
 mod datadir;
@@ -48,6 +49,7 @@ pub struct Target {
 pub const TARGETS: &[Target] = &[
     Target { name: "wal", about: "recovery of an edited write-ahead log", run: wal::run, max_len: 512 },
     Target { name: "revlog", about: "edited segments, manifests and locations", run: revlog::run, max_len: 1024 },
+    Target { name: "compression", about: "compressed values and edits to them", run: compression::run, max_len: 768 },
     Target { name: "checkpoint", about: "chunks restored to a state", run: checkpoint::run, max_len: 4096 },
     Target { name: "datadir", about: "format file and unknown files", run: datadir::run, max_len: 256 },
     Target { name: "start", about: "a member started on an edited data directory", run: start::run, max_len: 256 },

@@ -17,6 +17,9 @@ pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
         "wal" => wal(),
         "revlog" => named(revlog()),
         "checkpoint" => checkpoint(),
+        "compression" => {
+            (0..12).map(|kind| (format!("values-{kind}"), [vec![kind], any(400, kind.into()).0].concat())).collect()
+        }
         "datadir" => named(datadir()),
         "start" => named(edits(Script::default())),
         "apply" => named(apply()),

@@ -8,9 +8,10 @@ const PACKAGE: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "ce
 pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 
 /// The modes of the simulator, and the number of seeds that the gate runs in each.
-const MODES: [(&str, u64); 10] = [
+const MODES: [(&str, u64); 12] = [
     ("--members 1", 32),
-    ("--members 3", 48),
+    ("--members 3", 32),
+    ("--compression --members 3", 16),
     ("--members 5", 16),
     ("--backup --members 1", 8),
     ("--backup --members 3", 32),
@@ -18,7 +19,8 @@ const MODES: [(&str, u64); 10] = [
     ("--auto", 30),
     ("--networks", 30),
     ("--runbooks --backup", 40),
-    ("--runbooks", 120),
+    ("--runbooks", 100),
+    ("--compression --runbooks --backup", 16),
 ];
 
 /// Runs one of the simulator's binaries.

@@ -47,8 +47,11 @@ type testCase struct {
 // cases combines every fault with each of etcd's exploratory scenarios to which it applies.
 func cases(t *testing.T) (all []testCase) {
 	applicable := faults
-	if supportsReplicas() {
-		applicable = slices.Concat(faults, replicaFaults)
+	if supports("--read-replica") {
+		applicable = slices.Concat(applicable, replicaFaults)
+	}
+	if supports("--compression") {
+		applicable = slices.Concat(applicable, compressedFaults)
 	}
 	for _, fault := range applicable {
 		for _, scenario := range scenarios.Exploratory(t) {
@@ -71,6 +74,10 @@ func (c testCase) run(t *testing.T) {
 	lg := zaptest.NewLogger(t)
 	config := c.scenario.Cluster
 	config.Logger, config.GoFailEnabled = lg, false
+	isCompressed := strings.HasPrefix(c.name, "Compressed")
+	if isCompressed {
+		enableCompression(t, &config)
+	}
 	cluster, err := c.start(t, &config)
 	if err != nil {
 		t.Fatal("cannot start the cluster:", err)
@@ -86,6 +93,11 @@ func (c testCase) run(t *testing.T) {
 	defer saveHistory(t, c.name, reports)
 	if err := client.CheckEndOfTestHashKV(t.Context(), cluster); err != nil {
 		t.Error("the hash comparison failed:", err)
+	}
+	if isCompressed {
+		if err := checkCompressed(cluster); err != nil {
+			t.Error("compression was not exercised:", err)
+		}
 	}
 	validation := validate.Config{ExpectRevisionUnique: c.scenario.Traffic.ExpectUniqueRevision()}
 	writes := validateHistory(t, lg, validation, reports)

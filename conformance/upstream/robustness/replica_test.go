@@ -25,10 +25,10 @@ var replicaFaults = []fault{
 	{"ReplicaKillLeader", repeatedKill{Failpoint: failpoint.KillFailpoint}, true},
 }
 
-// supportsReplicas reports whether the server under test has the flag, which etcd lacks.
-func supportsReplicas() bool {
+// supports reports whether the server under test has a flag that etcd lacks.
+func supports(flag string) bool {
 	help, _ := exec.Command(e2e.BinPath.Etcd, "--help-all").CombinedOutput()
-	return bytes.Contains(help, []byte("--read-replica"))
+	return bytes.Contains(help, []byte(flag))
 }
 
 // startWithReplica starts the voters, and then a read replica.

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::conn::{Conn, Reply};
 use crate::disk::{Disk, Hooks};
-use crate::tls;
+use crate::{features, tls};
 
 /// Timeout for a member without faults to start serving.
 pub const SERVE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -161,6 +161,10 @@ impl Member {
         Ok(())
     }
 
+    pub fn has_flag(&self, flag: &str) -> bool {
+        self.launch.flags.iter().any(|it| it == flag)
+    }
+
     /// Returns whether it replaced another member.
     pub fn is_replacement(&self) -> bool {
         self.replaced.get() > 0
@@ -193,7 +197,10 @@ impl Member {
     /// Starts the process without waiting for it to serve.
     pub fn start(&self) -> Result<(), String> {
         let mut launch = self.current_launch();
-        if self.is_replacement() {
+        if (self.starts.get() + 1).is_multiple_of(features::STARTS_PER_UNCOMPRESSED) {
+            launch.flags.retain(|flag| flag != features::COMPRESSION);
+        }
+        if self.is_replacement() && !self.has_flag(features::AUTO) {
             launch.flags.extend(["--initial-cluster-state", "existing"].map(str::to_owned));
         }
         self.start_as(&launch)

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use crate::auth;
 use crate::backup::Archive;
 use crate::disk::{self, Disk, Hooks};
+use crate::features;
 use crate::kind::Kind;
 use crate::load::{self, Route, Shared};
 use crate::member::{Member, SERVE_TIMEOUT};
@@ -56,6 +57,8 @@ pub struct Plan {
     pub file_system: Option<String>,
     /// Enables continuous backup, and names the program that restores the archive.
     pub backup: Option<PathBuf>,
+    /// Enables self-managing members, limits and compression, and makes the last member a read replica.
+    pub features: bool,
 }
 
 /// The results of a round.
@@ -126,7 +129,8 @@ pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, Stri
     // Only Cetera has fault hooks.
     shared.is_strict = plan.mixed.is_none() && harness.has_hooks();
     let shared = Rc::new(shared);
-    let load_plan = load::Plan::swarm(&mut rng);
+    let mut load_plan = load::Plan::swarm(&mut rng);
+    load_plan.mix.compressible = plan.features;
     let mut fault_plan = nemesis::Plan::swarm(&harness, &plan.faults, &mut rng);
     fault_plan.gap = plan.gap.unwrap_or(fault_plan.gap);
     let shape = format!(
@@ -159,7 +163,7 @@ pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, Stri
         harness.force_snapshots_both_ways(&mut rng).await?;
     }
     let started = Instant::now();
-    if shared.is_strict && !shared.has_users.get() && plan.duration >= PROGRESS_ROUND_MIN {
+    if shared.is_strict && !shared.has_users.get() && !plan.features && plan.duration >= PROGRESS_ROUND_MIN {
         let mut kinds = fault_plan.kinds.clone();
         rng.shuffle(&mut kinds);
         if let Some(kind) = kinds.into_iter().find(|kind| kind.delays_disks()) {
@@ -170,7 +174,13 @@ pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, Stri
     for _ in 0..fault_plan.lanes {
         lanes.spawn_local(Rc::clone(&harness).lane(fault_plan.clone(), rng.next_u64()));
     }
+    if plan.features {
+        lanes.spawn_local(features::change_limits(Rc::clone(&harness), Rng::new(rng.next_u64())));
+    }
     sleep(plan.duration.saturating_sub(started.elapsed())).await;
+    if plan.features {
+        features::note_compression(&harness).await;
+    }
     lanes.shutdown().await;
     harness.heal()?;
     let recovery = match recovery::verify(&harness, &shared, load, archive.as_ref(), &mut rng).await {
@@ -197,6 +207,7 @@ pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, Stri
     let succeeded = shared.recorder.acknowledged();
     let mut history = shared.recorder.finish();
     mixed::drop_disregarded_progress(&harness, &mut history);
+    features::note_limits(&harness, &history);
     Ok(Round {
         history,
         findings: harness.findings.take(),
@@ -257,6 +268,9 @@ async fn set_up(
         launch.env.push(hooks.variable());
         if plan.mixed.is_some() {
             mixed::configure(&mut launch);
+        }
+        if plan.features {
+            features::configure(&mut launch, n, &cluster);
         }
         let stays_etcd = plan.mixed.as_ref().is_some_and(|mixed| n < mixed.etcd_members);
         let disk = (small_disk && !stays_etcd)

@@ -45,6 +45,8 @@ pub struct Options {
     pub gap: Option<Duration>,
     /// Enables continuous backup, and names the program that restores the archive.
     pub backup: Option<PathBuf>,
+    /// Enables self-managing members, limits and compression, and makes the last member a read replica.
+    pub features: bool,
     /// Makes it an error if some kind of fault cannot be injected on this machine.
     pub require_all_faults: bool,
     /// The file system of the members' small disks. Without one, half of the rounds use a tmpfs.
@@ -146,6 +148,7 @@ async fn rounds(options: &Options, sandbox: &Rc<Sandbox>, dir: &Path, totals: &m
             gap: options.gap,
             file_system: options.file_system.clone(),
             backup: options.backup.clone(),
+            features: options.features,
         };
         let round = round::run_round(&plan, sandbox).await.map_err(|message| format!("round {number}: {message}"))?;
         totals.add_round(number, &plan, round)?;

@@ -28,6 +28,12 @@ pub trait Random {
     fn unique(&mut self) -> u64;
 }
 
+/// Returns `len` bytes of one of three texts. They shrink somewhat on their own, and much more against earlier copies.
+pub fn shared_text(len: usize) -> impl Iterator<Item = u8> {
+    let field = move |at: u32| format!("field={:x};", (at + len as u32 % 3 * 1_000).wrapping_mul(2_654_435_761));
+    (0..).flat_map(move |at| field(at).into_bytes()).take(len)
+}
+
 /// The weight of each kind of request. At least one must be nonzero.
 #[derive(Clone, Debug)]
 pub struct Mix {
@@ -60,6 +66,8 @@ pub struct Mix {
     /// Percentage of puts that attach a lease.
     pub attach_percent: u32,
     pub value_bytes_max: u64,
+    /// Whether most values are long, and filled with [`shared_text`].
+    pub compressible: bool,
 }
 
 impl Default for Mix {
@@ -80,6 +88,7 @@ impl Default for Mix {
             lease_ttl_max: 12,
             attach_percent: 12,
             value_bytes_max: 40,
+            compressible: false,
         }
     }
 }
@@ -113,6 +122,7 @@ impl Mix {
             lease_ttl_max,
             attach_percent: share(usual.attach_percent),
             value_bytes_max,
+            compressible: false,
         }
     }
 

@@ -55,11 +55,21 @@ pub struct Options {
     /// Mutexes, elections and schedulers.
     pub locks: bool,
     pub compaction: bool,
+    /// See [`Mix::compressible`].
+    pub compressible: bool,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { members: 1, calls_per_second: 0, watches: true, leases: true, locks: true, compaction: true }
+        Self {
+            members: 1,
+            calls_per_second: 0,
+            watches: true,
+            leases: true,
+            locks: true,
+            compaction: true,
+            compressible: false,
+        }
     }
 }
 
@@ -137,7 +147,7 @@ impl Swarm {
             given => given,
         };
         let think = count * SECOND / per_second;
-        let mut mix = Mix::swarm(&mut self.rng);
+        let mut mix = Mix { compressible: self.options.compressible, ..Mix::swarm(&mut self.rng) };
         if !self.options.compaction {
             mix.compact = 0;
         }

@@ -8,7 +8,10 @@ use crate::rng::SimRng;
 const COMPACTOR_TIMEOUT_US: u64 = 1_000_000;
 
 pub(crate) fn default_clients(plan: &Plan, rng: &mut SimRng) -> Vec<Box<dyn Client>> {
-    let mut clients = actors::swarm(rng.bits(), &Options { members: plan.members as u32, ..Options::default() });
+    // The live keys must fit in the quota.
+    let compressible = plan.compression && !plan.quota;
+    let mut clients =
+        actors::swarm(rng.bits(), &Options { members: plan.members as u32, compressible, ..Options::default() });
     if plan.users {
         clients.extend(actors::users(rng.bits(), clients.len() as u32));
     }

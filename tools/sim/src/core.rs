@@ -15,6 +15,7 @@ use crate::auto::AutoEvent;
 use crate::backup::Backup;
 use crate::checks::Checks;
 use crate::client::{ClientEvent, Conn};
+use crate::compression::Starts;
 use crate::connection::Connections;
 use crate::limits::Ledger;
 use crate::network::{Network, Passage};
@@ -207,6 +208,8 @@ pub(crate) struct Core {
     pub(crate) backup: Option<Backup>,
     /// Set if the run has limits.
     pub(crate) limits: Option<Ledger>,
+    /// Set if members may compress.
+    pub(crate) compression: Option<Starts>,
 }
 
 impl Core {
@@ -237,6 +240,7 @@ impl Core {
             jumped_us: vec![0; machines],
             backup: None,
             limits: None,
+            compression: None,
         }
     }
 

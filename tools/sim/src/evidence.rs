@@ -39,6 +39,7 @@ pub struct Total {
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
     pub backup: BTreeMap<&'static str, u64>,
+    pub compression: BTreeMap<&'static str, u64>,
     /// Faults that began while another was active.
     pub overlaps: u64,
     /// Comparisons of states and of log entries.
@@ -65,6 +66,9 @@ impl Total {
         }
         for (kind, count) in &report.backup {
             *self.backup.entry(kind).or_default() += count;
+        }
+        for (kind, count) in &report.compression {
+            *self.compression.entry(kind).or_default() += count;
         }
         self.overlaps += report.overlaps;
         self.compared += report.entries + report.hashes;

@@ -41,6 +41,7 @@ pub(crate) use self::speed::{STALLED_US, Slowdown};
 use crate::auto::Auto;
 use crate::client::Conn;
 use crate::clock::Clock;
+use crate::compression;
 use crate::core::{Core, SimEvent, Thread};
 use crate::packet::{Packet, ServerPacket};
 use crate::plan::Options;
@@ -273,6 +274,7 @@ impl Host {
         });
         let mut wanted = self.with_flags(start_of(&options, self.role, core.ids[self.index], nonce, self.now_ms(core)));
         wanted.leader_priority = if options.mixed_priorities { core.rng.pick(&[-1, 0, 0, 1]) } else { self.priority };
+        wanted.compression = core.compression.is_some() && core.rng.chance(compression::ON_PER_MILLE);
         if let Some(backup) = &mut core.backup {
             wanted.unarchived =
                 backup.draw_flags(self.index).then_some(Unarchived { after: 0, max_bytes: backup.log_bytes });
@@ -311,6 +313,7 @@ impl Host {
             Err(error) => return self.start_failed(&error.to_string(), core),
         };
         self.force_new_cluster = false;
+        core.compression.iter_mut().for_each(|starts| starts.add(&opened.node.published()));
         core.checks.started(self.index, &opened.node, checkpoint, &logged);
         core.record(self.index, &opened.node, &opened.node.published());
         self.process =

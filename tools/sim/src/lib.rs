@@ -16,6 +16,7 @@ mod checks;
 pub mod client;
 mod client_mix;
 mod clock;
+mod compression;
 mod connection;
 mod core;
 mod corruption;

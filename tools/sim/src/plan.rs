@@ -43,6 +43,8 @@ pub struct Plan {
     pub backup: bool,
     /// Whether prefixes have limits, and the members tell clients apart.
     pub limits: bool,
+    /// Whether every start of a member draws `--compression`, and values are compressible.
+    pub compression: bool,
 }
 
 /// In each group of this many consecutive seeds, one has users, one has a quota and one has only disk faults.
@@ -72,6 +74,7 @@ impl Plan {
             networks: false,
             backup: false,
             limits: false,
+            compression: false,
         }
     }
 
@@ -404,6 +407,8 @@ pub struct Report {
     pub faults: BTreeMap<&'static str, u64>,
     /// The faults of the backup's store and the checks of its archive, by kind.
     pub backup: BTreeMap<&'static str, u64>,
+    /// The starts of members, by what they compressed.
+    pub compression: BTreeMap<&'static str, u64>,
     /// Faults that began while another was active.
     pub overlaps: u64,
     pub starts: u64,

@@ -417,6 +417,7 @@ pub(crate) fn finish(world: World, report: &mut Report) {
         report.faults.insert("snapshot", core.snapshots);
     }
     report.backup = core.backup.map(|backup| backup.counts).unwrap_or_default();
+    report.compression = core.compression.map(|starts| starts.counts()).unwrap_or_default();
     report.overlaps = nemesis.overlaps;
     report.starts = core.starts;
     report.refused_starts = hosts.iter().filter(|host| host.stop_reason.is_some()).count() as u64;

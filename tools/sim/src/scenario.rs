@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use cetera_bugs::Bug;
+use cetera_check::generate::shared_text;
 use cetera_check::history::{Outcome, Request, Response, WatchMessage};
 use cetera_proto::etcdserverpb as pb;
 use cetera_services::hub::HubOptions;
@@ -270,7 +271,9 @@ impl Script {
 
     /// Returns a unique value with `bytes` of padding.
     pub fn long_value(&mut self, bytes: usize) -> bytes::Bytes {
-        [self.value(), vec![b'.'; bytes].into()].concat().into()
+        let is_text = self.world.core.compression.is_some();
+        let padding = if is_text { shared_text(250 + bytes).collect() } else { vec![b'.'; bytes] };
+        [self.value(), padding.into()].concat().into()
     }
 
     /// Puts a unique value, with retries, and returns the revision.

@@ -63,6 +63,7 @@ impl World {
         let mut core = Core::new(options, ids, rng, Trace::new(plan.trace));
         core.connections.history.first_revision = 1;
         core.limits = plan.limits.then(Default::default);
+        core.compression = plan.compression.then(Default::default);
         if plan.backup {
             core.backup = Some(Backup::new(plan, core.ids.len()));
             core.after(0, SimEvent::StoreChanges);

@@ -137,5 +137,6 @@ fn chaos() -> Result {
         shell::run(command.current_dir(shell::root()).args(wrapper).arg(binary("chaos")).arg("--all-faults").args(args))
     };
     run(&["--members=1", "--seconds=16", "--round=8"])?;
-    run(&["--members=3", "--seconds=30", "--round=15", "--backup"])
+    run(&["--members=3", "--seconds=30", "--round=15", "--backup"])?;
+    run(&["--members=3", "--seconds=10", "--round=10", "--backup", "--features"])
 }

@@ -86,14 +86,16 @@ fn s3() -> Result {
     }
 }
 
-/// Runs a Kubernetes API server on Cetera, then through a read replica, and then during a migration from etcd.
+/// Runs a Kubernetes API server on Cetera, then through a read replica, with compression, and during a migration.
 fn kubernetes() -> Result {
-    const REPLICA: (&str, &str) = ("THROUGH_REPLICA", "1");
     let path = format!("{}:{}", shell::locate("conda", &crate::KUBERNETES)?, std::env::var("PATH").unwrap_or_default());
     let (server, etcd) = (shell::server()?, shell::locate("etcd", &[OLD_ETCD])? + "/etcd");
     let test = |name: &str, args: &[&str]| shell::run(conformance(name).args(args).env("PATH", &path));
-    let replica = || shell::run(conformance("programs/kubernetes").arg(&server).envs([("PATH", &*path), REPLICA]));
-    test("programs/kubernetes", &[&server]).and(replica()).and(test("programs/kubernetes-swap", &[&server, &etcd]))
+    let with = |setting| shell::run(conformance("programs/kubernetes").arg(&server).envs([("PATH", &*path), setting]));
+    test("programs/kubernetes", &[&server])
+        .and(with(("THROUGH_REPLICA", "1")))
+        .and(with(("ETCD_COMPRESSION", "on")))
+        .and(test("programs/kubernetes-swap", &[&server, &etcd]))
 }
 
 /// Runs the Grafana dashboard's queries and the chart's alert rules in Prometheus.

@@ -32,6 +32,11 @@ fn options() -> Result<Options, String> {
                 .help("Enable continuous backup, and restore the archive after each round")
                 .conflicts_with("etcd")
                 .action(ArgAction::SetTrue),
+            Arg::new("features")
+                .long("features")
+                .help("Use self-managing members, limits and compression, and add a read replica")
+                .conflicts_with("etcd")
+                .action(ArgAction::SetTrue),
             Arg::new("all-faults")
                 .long("all-faults")
                 .help("Fail if this machine cannot inject every kind of fault")
@@ -44,11 +49,16 @@ fn options() -> Result<Options, String> {
     let members = value::<usize>(&args, "members");
     let mixed = args.get_one::<PathBuf>("etcd");
     let mixed = mixed.map(|dir| Mixed::new(Etcd::find(dir)?, value(&args, "etcd-members"), members)).transpose()?;
+    let features = args.get_flag("features");
+    if features && members < 3 {
+        return Err("--features needs at least three members".to_owned());
+    }
     Ok(Options {
         until: Until::Time(Duration::from_secs(seconds)),
         round: (round > 0).then(|| Duration::from_secs(round)),
         seed: value::<u64>(&args, "seed"),
-        members,
+        members: members + usize::from(features),
+        features,
         mixed,
         binary: cli::program(&args, "binary", "cetera-faults")?,
         dir: cli::dir(&args),

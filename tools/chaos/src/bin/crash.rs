@@ -36,6 +36,7 @@ fn options() -> Result<Options, String> {
         faults: vec![Kind::Kill, Kind::KillInStart],
         gap: Some(GAP),
         backup: None,
+        features: false,
         file_system: None,
         require_all_faults: false,
     })

@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Harness, millis};
 use crate::conn::Reply;
+use crate::features;
 use crate::member::Member;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -110,6 +111,10 @@ impl Harness {
                 self.call_another(replacement.member, MethodId::MemberList, &list, rng).await;
             let Some(list) = list else { continue };
             let peer_url = member.peer_url();
+            if member.has_flag(features::AUTO) {
+                self.await_rejoin(replacement, &list.members, rng).await?;
+                continue;
+            }
             if list.members.iter().any(|listed| listed.id == replacement.old) {
                 let request = pb::MemberRemoveRequest { id: replacement.old };
                 let _: Option<pb::MemberRemoveResponse> =
@@ -141,13 +146,42 @@ impl Harness {
                     self.call_another(replacement.member, MethodId::MemberPromote, &request, rng).await;
                 continue;
             }
-            if member.await_serving(CALL_TIMEOUT).await.is_ok() {
-                member.in_transition.set(false);
-                member.is_removed.set(false);
-                *self.replacement.borrow_mut() = None;
+            if self.end_replacement(member).await {
                 return Ok(());
             }
         }
+    }
+
+    /// Takes one step in the replacement of a self-managing member, which only has to start on an empty directory.
+    async fn await_rejoin(&self, replacement: Replacement, list: &[pb::Member], rng: &mut Rng) -> Result<(), String> {
+        let member = &self.members[replacement.member];
+        if let Some(exit) = member.exited() {
+            self.record_exit(member, &exit);
+        }
+        let listed = list.iter().find(|it| it.peer_urls.contains(&member.peer_url()));
+        if !replacement.started {
+            self.kill_member(member);
+            // The monitor may still have the ID from before an earlier replacement.
+            self.begin(member, Replacement { old: listed.map_or(0, |it| it.id), ..replacement }, rng).await?;
+        } else if !member.is_running() {
+            member.start()?;
+        } else if listed
+            .is_some_and(|it| it.id != replacement.old && it.is_learner == member.has_flag(features::REPLICA))
+        {
+            self.end_replacement(member).await;
+        }
+        Ok(())
+    }
+
+    /// Ends the replacement if the new member serves, and returns whether it does.
+    async fn end_replacement(&self, member: &Member) -> bool {
+        let serves = member.await_serving(CALL_TIMEOUT).await.is_ok();
+        if serves {
+            member.in_transition.set(false);
+            member.is_removed.set(false);
+            *self.replacement.borrow_mut() = None;
+        }
+        serves
     }
 
     /// Waits for a removed member to exit, and kills it if it does not.

@@ -46,7 +46,10 @@ impl Generator {
     /// Returns a value that is unique within the run.
     pub(super) fn value(&self, rng: &mut dyn Random) -> Bytes {
         let mut value = rng.unique().to_string().into_bytes();
-        if one_in(rng, 3) {
+        if self.mix.compressible && !one_in(rng, 3) {
+            value.push(b'.');
+            value.extend(super::shared_text(200 + rng.pick(self.mix.value_bytes_max.clamp(400, 1_500)) as usize));
+        } else if one_in(rng, 3) {
             let length = rng.pick(self.mix.value_bytes_max.max(1)) as usize;
             value.push(b'.');
             value.resize(value.len().max(length), b'a' + (length % 26) as u8);

@@ -20,6 +20,7 @@ sim [--seed N | --first A --count N] [--members 1..5]
   --networks         members far apart, with priorities and read replicas, under faults of their links
   --backup           members archive to a faulty object store, and each run restores from it; also with --runbooks
   --limits           prefixes have limits that change during the faults
+  --compression      each start of a member draws --compression; also with --runbooks and --auto
   --trace            print the trace of each run
   --twice            run every seed twice and check that the runs are identical
   --without KINDS    omit these fault kinds (comma-separated)
@@ -49,6 +50,7 @@ struct Args {
     networks: bool,
     backup: bool,
     limits: bool,
+    compression: bool,
     without: Vec<FaultKind>,
     clients: Option<usize>,
     bug: Option<Bug>,
@@ -73,6 +75,7 @@ impl Args {
                 "--networks" => (this.runbooks, this.networks) = (true, true),
                 "--backup" => this.backup = true,
                 "--limits" => this.limits = true,
+                "--compression" => this.compression = true,
                 "--users" => this.users = true,
                 _ => {
                     let value = args.next().ok_or_else(|| format!("{flag} requires a value\n\n{HELP}"))?;
@@ -89,13 +92,13 @@ impl Args {
             && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
         {
             return Err(
-                "--runbooks, --auto and --networks take only --backup, --seed, --first, --count, --trace, --twice, \
-                 --plant and --threads"
+                "--runbooks, --auto and --networks take only --backup, --compression, --seed, --first, --count, \
+                 --trace, --twice, --plant and --threads"
                     .to_owned(),
             );
         }
-        if this.networks && (this.auto || this.backup) {
-            return Err("--networks conflicts with --auto and --backup".to_owned());
+        if this.networks && (this.auto || this.backup || this.compression) {
+            return Err("--networks conflicts with --auto, --backup and --compression".to_owned());
         }
         Ok(this)
     }
@@ -137,6 +140,7 @@ impl Args {
             users: self.users || plan.users,
             backup: self.backup || plan.backup,
             limits: self.limits,
+            compression: self.compression,
             bug: self.bug,
             without: self.without.clone(),
             clients: self.clients,
@@ -173,7 +177,7 @@ fn seeds(args: &Args) -> Result<bool, String> {
     let total = batch(args, members, args.first, args.count, None);
     let is_default =
         args.bug.is_none() && args.without.is_empty() && args.clients.is_none() && !args.users && !args.backup;
-    if let Some(file) = args.evidence.as_deref().filter(|_| is_default) {
+    if let Some(file) = args.evidence.as_deref().filter(|_| is_default && !args.compression) {
         evidence::append(file, members, args.first, &total).map_err(|error| error.to_string())?;
     }
     if args.runbooks {
@@ -181,9 +185,11 @@ fn seeds(args: &Args) -> Result<bool, String> {
     } else {
         summary(&total, members, begun.elapsed());
     }
-    if !total.backup.is_empty() {
-        let counts: Vec<String> = total.backup.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
-        say(&format!("  backup: {}", counts.join(", ")));
+    for (title, counts) in [("backup", &total.backup), ("starts by compression", &total.compression)] {
+        let counts: Vec<String> = counts.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+        if !counts.is_empty() {
+            say(&format!("  {title}: {}", counts.join(", ")));
+        }
     }
     Ok(match args.bug {
         None => total.violations.is_empty(),
@@ -372,6 +378,9 @@ fn shrink_seed(args: &Args) -> Result<bool, String> {
     }
     if args.backup {
         again.push_str(" --backup");
+    }
+    if args.compression {
+        again.push_str(" --compression");
     }
     if let Some(clients) = shrunk.plan.clients {
         again.push_str(&format!(" --clients {clients}"));

@@ -93,6 +93,9 @@ impl Environment for ShellEnv<'_> {
             if let Some(Err(what)) = core.limits.as_mut().map(|ledger| ledger.check(index, published)) {
                 core.checks.violated(what);
             }
+            if let Err(what) = crate::compression::check(index, published) {
+                core.checks.violated(what);
+            }
             core.record(index, node, published);
         }
     }

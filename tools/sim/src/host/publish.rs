@@ -9,7 +9,7 @@ use prost::Message as _;
 
 use super::Host;
 use crate::core::{Core, Thread};
-use crate::limits;
+use crate::{compression, limits};
 
 /// The retry timeout, in election timeouts. A proposal may be lost with its leader, and repeating it is harmless.
 const RETRY_ELECTIONS: u64 = 3;
@@ -40,15 +40,22 @@ impl Publish {
 }
 
 impl Host {
-    /// Runs on every tick until the attributes are published. In a run with limits, it then changes those.
+    /// Runs on every tick until the attributes are published. It then enables compression and changes limits, if the
+    /// run has them.
     pub(super) fn publish_tick(&mut self, core: &mut Core) {
         self.publish_step(core);
         if self.process.as_ref().is_some_and(|process| !process.publish.is_done()) {
             let after_us = self.clock.world_us_until(core.options.tick_ms * 1_000);
             self.schedule(after_us, Thread::Publish, core);
-        } else if let Some(process) = self.process.as_ref().filter(|_| core.limits.is_some()) {
+        } else if let Some(process) =
+            self.process.as_ref().filter(|_| core.limits.is_some() || core.compression.is_some())
+        {
             let (id, published) = (process.settings.ids.next_id(), process.access.published());
-            if let Some(request) = limits::next_entry(&published, id, core.faults_on, &mut core.rng) {
+            let is_etcd = core.backup.as_ref().is_some_and(|backup| backup.runs_etcd);
+            let request = compression::next_entry(&published, id).filter(|_| !is_etcd).or_else(|| {
+                core.limits.as_ref().and_then(|_| limits::next_entry(&published, id, core.faults_on, &mut core.rng))
+            });
+            if let Some(request) = request {
                 // No attempt has this slot, so the reply is ignored.
                 let ticket = Ticket { frontend: INTERNAL_FRONTEND, slot: 0 };
                 self.send(Event::Propose(vec![Proposal { ticket, id, request }]), core);
