@@ -11,6 +11,7 @@ use crate::catalog::{self, Catalog};
 use crate::records::{self, Cause, Earlier, Epoch, FORMAT, Hex, Mark, Start, Timeline};
 use crate::status::{Failure, FailureCause};
 use crate::store::StoreErrorKind;
+use crate::succession::Claim;
 use crate::{Error, Store, layout};
 
 /// A member considers this many of the newest timelines, and older ones only until it finds its own history.
@@ -169,12 +170,17 @@ impl Archiver {
     }
 
     /// Describes the ends of the recent timelines, and whether they have writes that `state` may lack.
-    fn compare(&self, state: &StateExport, survey: &Survey, ends: &[End]) -> Vec<Earlier> {
-        // The operator has given up the timelines before the last one that has a base and is not a guest.
-        let mut is_settled = false;
-        let describe = |((_, relation), end): (&(_, Relation), &End)| {
-            let (is_relevant, reach) = (*relation != Relation::Unrelated && !is_settled, end.reach());
-            is_settled |= is_relevant && end.head.as_ref().is_some_and(|head| head.base.is_some() && !head.guest);
+    fn compare<'a>(&self, state: &StateExport, survey: &Survey, ends: &'a [End]) -> Vec<Earlier> {
+        // The operator has given up the timelines before the last one that has a base and is not a guest. A guest may
+        // have stopped before it marked its head, so this excludes the timelines that were written after it began.
+        let mut chosen = None;
+        let describe = |((_, relation), end): (&(_, Relation), &'a End)| {
+            let claim = Claim { timeline: &end.timeline, head: end.head.as_ref(), is_owner: false };
+            let is_given_up = chosen.is_some_and(|chosen| !claim.has_outlived(&chosen));
+            let (is_relevant, reach) = (*relation != Relation::Unrelated && !is_given_up, end.reach());
+            if is_relevant && claim.head.is_some_and(|head| head.base.is_some() && !head.guest) {
+                chosen = Some(claim);
+            }
             // Forcing a new cluster appends membership changes to the last term, where the epochs cannot show them.
             let is_continued = || self.continues(state, end) && self.is_membership_change(reach.index) == Some(false);
             let is_ahead =

@@ -324,6 +324,27 @@ fn a_forced_cluster_that_is_older_than_the_archive_says_so() {
 }
 
 #[test]
+fn an_abandoned_branch_does_not_hide_the_writes_that_a_forced_cluster_lacks() {
+    let world = World::running(Options::default());
+    let history = world.cluster.lock().history;
+    let force = |branch| {
+        successor(&world, |cluster| {
+            cluster.lock().history = History { branch, ..history };
+            cluster.elect(1);
+        })
+    };
+    // The first branch stops before it can notice that the original cluster is still running.
+    let abandoned = force(5);
+    assert!(abandoned.catalog().head.is_some_and(|head| head.base.is_some() && !head.guest));
+    world.write(3);
+    world.settle();
+    for path in [layout::timeline(2), layout::head(2)] {
+        world.store.put(&path, abandoned.store.get(&path).unwrap()).unwrap();
+    }
+    assert!(force(6).catalog().timeline.start.unwrap().earlier[1].is_ahead);
+}
+
+#[test]
 fn a_member_that_is_cut_off_does_not_report_the_head_of_a_copy() {
     let world = World::running(Options::default());
     let (copy, before) = (copy_of(&world), world.archiver(3).status().head);
