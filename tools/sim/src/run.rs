@@ -286,12 +286,17 @@ fn settle(world: &mut World, at_most_us: u64) -> Option<i64> {
         // disk never reports a page as cached.
         let began_us = world.core.now_us;
         let is_busy = |world: &World| world.hosts.iter().any(|host| host.is_sending() || host.jobs_waiting() > 0);
-        if until(world, CATCH_UP_US, |world| !is_busy(world)) {
+        if until(world, catch_up_us(world), |world| !is_busy(world)) {
             ends_us += world.core.now_us - began_us;
         }
         until(world, DRAIN_US, |_| false);
     }
     None
+}
+
+/// Runs with compression have much longer values, so their watchers have more to read.
+fn catch_up_us(world: &World) -> u64 {
+    CATCH_UP_US * if world.core.compression.is_some() { 3 } else { 1 }
 }
 
 /// Keeps waiting after `ends_us` while watchers receive events, because their loads can leave a member no idle moment.
@@ -301,7 +306,7 @@ fn outlasts_watchers(world: &mut World, ends_us: u64) -> bool {
         let mut messages = world.core.connections.history.watchers.iter().flat_map(|watcher| &watcher.messages);
         messages.any(|it| matches!(it.payload, WatchPayload::Events { .. }) && it.at_us + DRAIN_US > world.core.now_us)
     };
-    while world.core.now_us < ends_us + CATCH_UP_US && is_receiving(world) {
+    while world.core.now_us < ends_us + catch_up_us(world) && is_receiving(world) {
         if until(world, DRAIN_US, World::is_settled) {
             return true;
         }

@@ -58,11 +58,16 @@ impl Runbook {
         })
     }
 
-    /// The `intact` member has kept all data, and has fenced itself or sees the CORRUPT alarm.
+    /// The `intact` member has kept all data. It has fenced itself or sees the CORRUPT alarm, or else every damaged
+    /// member is fenced: those refuse the state of a leader that cannot prove that it has the restored data.
     pub(super) fn verify_divergence_reported(&mut self, intact: usize) -> Step {
         self.script.wait_us(limits::UNDECIDED_MS_MAX * 1_000);
-        self.await_members("the divergence is reported", &self.cluster.machines.clone(), |script| {
+        let Cluster { machines, model, .. } = self.cluster.clone();
+        self.await_members("the divergence is reported", &machines, |script| {
+            let is_fenced = |machine: &usize| published(script, *machine).is_some_and(|state| state.fenced);
             published(script, intact).is_some_and(|state| state.fenced || !state.alarms.is_empty())
+                || machines.iter().any(is_fenced)
+                    && machines.iter().all(|machine| is_fenced(machine) || check(script, *machine, &model).is_ok())
         })?;
         self.verify_recoverable(&Cluster { machines: vec![intact], ..self.cluster.clone() })
     }
