@@ -17,6 +17,8 @@ const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 /// Maximum sub and main revisions. The main limit leaves room for later revisions.
 const SUB_MAX: i64 = i32::MAX as i64;
 const MAIN_MAX: i64 = i64::MAX / 2;
+/// Records are flushed at this size, because only a flush reports a full disk. Appends would keep buffering them.
+const FLUSH_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
@@ -31,12 +33,13 @@ pub struct StoreImport {
     last: Revision,
     /// The current record, re-encoded by this crate for comparison.
     written: BytesMut,
+    unflushed_bytes: u64,
 }
 
 impl StoreImport {
     /// Starts an import into an empty log.
     pub fn new(log: RevLog) -> Self {
-        Self { store: Store::create(log), last: Revision::default(), written: BytesMut::new() }
+        Self { store: Store::create(log), last: Revision::default(), written: BytesMut::new(), unflushed_bytes: 0 }
     }
 
     /// Adds the next record, in revision order, and returns its key-value pair. A record without a payload has no key
@@ -54,11 +57,16 @@ impl StoreImport {
         let newest = KeyRevision { modified: revision, created, version, location };
         self.store.index.push(pair.key, |_| newest);
         self.last = revision;
+        self.unflushed_bytes += location.record_bytes();
+        if self.unflushed_bytes >= FLUSH_BYTES {
+            self.flush().map_err(ImportError::Log)?;
+        }
         Ok(pair)
     }
 
-    /// Writes the buffered records to the log. Without it, a full disk goes unnoticed until the import is finished.
+    /// Writes the buffered records to the log.
     pub fn flush(&mut self) -> Result<(), LogError> {
+        self.unflushed_bytes = 0;
         self.store.log.flush()
     }
 

@@ -129,8 +129,6 @@ fn read_store(reader: &Reader, path: &str, file: Arc<dyn vfs::File>) -> Result<c
         })?;
         done += record.payload.len();
         if done - reported >= STEP_BYTES {
-            // The log buffers its records in memory for as long as it cannot write them.
-            import.flush().map_err(scratch_error)?;
             reader.observer.progress(Phase::Import, done as u64, total);
             reported = done;
         }

@@ -3,12 +3,13 @@
 use std::{path::Path, sync::Arc};
 
 use cetera_storage::{
-    revlog::{RevLog, RevLogOptions},
+    revision::Revision,
+    revlog::{Record, RevLog, RevLogOptions},
     vfs::{MemoryVfs, Vfs},
 };
 
 use super::write;
-use crate::{RestoreError, Store, StoreRestore};
+use crate::{ImportError, KeyValueRef, RestoreError, Store, StoreImport, StoreRestore};
 
 const OPTIONS: RevLogOptions = RevLogOptions { segment_bytes: 1 << 20 };
 
@@ -146,4 +147,18 @@ fn a_long_history_of_one_key_spans_chunks() {
         store.index.iter().flat_map(|entry| entry.revisions().collect::<Vec<_>>()).collect()
     };
     assert_eq!(all(&restored), all(&store));
+}
+
+#[test]
+fn an_import_stops_soon_after_the_disk_is_full() {
+    let vfs = MemoryVfs::new();
+    vfs.set_capacity(3 << 20);
+    let mut import = StoreImport::new(RevLog::create(Arc::new(vfs), Path::new("log"), OPTIONS).unwrap());
+    let imported = (1..=50).try_for_each(|main| {
+        let (mut payload, value) = (bytes::BytesMut::new(), &[0; 100_000]);
+        KeyValueRef { key: b"k", create_revision: 1, mod_revision: main, version: main, value, lease: 0 }
+            .encode(&mut payload);
+        import.record(&Record { revision: Revision::new(main, 0), tombstone: false, payload: &payload }).map(drop)
+    });
+    assert!(matches!(imported, Err(ImportError::Log(error)) if error.is_no_space()));
 }
