@@ -192,7 +192,7 @@ impl Admission<'_> {
         }
         if self.feature_level >= LIMITS_FEATURE_LEVEL && applicant.compression.is_none() {
             return Err(JoinReply::refused(
-                "The cluster has used limits or compression, which its release lacks. Upgrade it.",
+                "The cluster has used limits or compression, which this member's release lacks. Upgrade the member.",
             ));
         }
         // The second ID is not automatic. It replaces a learner that an operator added, which must stay a learner.

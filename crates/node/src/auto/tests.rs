@@ -101,7 +101,7 @@ impl Leader {
 #[test]
 fn a_release_that_could_not_apply_the_log_is_refused() {
     let older = Report { compression: None, ..request("m2", "http://m2") };
-    Leader::new(member(2)).assert_decides(POLICY, false, &older, "Upgrade it");
+    Leader::new(member(2)).assert_decides(POLICY, false, &older, "Upgrade the member");
 }
 
 #[test]

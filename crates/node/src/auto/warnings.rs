@@ -78,8 +78,8 @@ impl Warning {
                  look for other files that grow on that disk, or enlarge it."
             ),
             (Topic::Restore, _) => format!(
-                "The disk of {name} is too small to restore the store, because a restore writes it uncompressed. \
-                 Enlarge the disk."
+                "The disk of {name} is too small to restore the store and keep accepting writes, because a restore \
+                 writes it uncompressed. Enlarge the disk."
             ),
             (Topic::Disk, None) => format!("The disk of {name} is nearly full. Free some space, or enlarge it."),
             (Topic::PeerCertificate | Topic::ClientCertificate, Some(left)) if self.has_expired() => format!(
