@@ -49,6 +49,8 @@ pub(super) struct Archiving {
     released: u64,
     /// Whether the node knows the archive's position.
     is_positioned: bool,
+    /// The index at which this member last reported a gap. Followers may still upload some of the entries before it.
+    gap_end: u64,
 }
 
 impl Archiving {
@@ -87,6 +89,7 @@ impl Archiving {
             checkpoint: 0,
             released: 0,
             is_positioned: false,
+            gap_end: 0,
         })
     }
 }
@@ -224,6 +227,9 @@ impl Host {
         let (result, stops_outdated) = (run(archiving), backup.stops_outdated);
         for notice in archiving.archiver.take_notices() {
             core.trace.say(core.now_us, &name, || format!("BACKUP {}", notice.message));
+            if notice.message.contains("no longer has log entry") {
+                archiving.gap_end = process.access.published().applied_index;
+            }
         }
         let (retain, evidence) = {
             let mut shared = archiving.member.lock();
@@ -271,7 +277,7 @@ impl Host {
         // The archive needs no entries before its first base.
         let Some(catalog) = backup.catalog(1).filter(|catalog| !catalog.bases.is_empty()) else { return };
         let reach = catalog.reach().unwrap_or_default().index;
-        if (first - 1..index).contains(&reach) {
+        if (first - 1..index).contains(&reach) && reach >= archiving.gap_end {
             let member = self.index;
             core.checks
                 .violated(format!("backup: member {member} releases entry {index}; the archive ends at {reach}"));
