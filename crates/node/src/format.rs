@@ -11,8 +11,6 @@ use cetera_storage::compression::Compression;
 use cetera_storage::datadir;
 use cetera_storage::vfs::Vfs;
 
-use crate::job::Job;
-
 const RETRY_MS: u64 = 5_000;
 
 pub(crate) struct Format {
@@ -37,13 +35,14 @@ impl Format {
         self.is_raised
     }
 
-    /// Starts or stops compression as `state` allows. Returns the job that raises the format, if one is due.
-    pub(crate) fn follow(&mut self, state: &State, now_ms: u64) -> Option<Job> {
+    /// Starts or stops compression as `state` allows. Returns whether to start the job that raises the format.
+    pub(crate) fn follow(&mut self, state: &State, now_ms: u64) -> bool {
         self.compression.permit(self.is_raised && allows_compression(state));
-        (!self.is_raised && allows_compression(state) && now_ms >= self.not_before_ms).then(|| {
+        let is_due = !self.is_raised && allows_compression(state) && now_ms >= self.not_before_ms;
+        if is_due {
             self.not_before_ms = u64::MAX;
-            Job::RaiseFormat
-        })
+        }
+        is_due
     }
 
     pub(crate) fn raised(&mut self) {

@@ -8,8 +8,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use cetera_storage::compression::{Compression, Compressor, Gate, INPUT_BYTES_MIN, Part};
 
-use super::frame::{self, BLOCK_BYTES_MAX, HEAD_BYTES};
-use super::queue::skip;
+use super::frame::{self, BLOCK_BYTES_MAX, HEAD_BYTES, skip};
 
 /// A response with this header and value comes from a member that accepts compressed frames.
 pub(crate) const HEADER: (&str, &str) = ("x-cetera-compression", "zstd");

@@ -7,13 +7,14 @@
 //! The top bit of the length marks a compressed frame. Its body is a [`Block`], and consecutive blocks decode to a
 //! sequence of ordinary frames.
 
+use std::collections::VecDeque;
 use std::fmt;
 
 use cetera_proto::ceterapb::{DiskStatus, HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_storage::compression::{Block, Decompressor};
 use cetera_storage::crc::{crc32c, crc32c_append};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message as _;
 use prost::encoding::{encode_varint, encoded_len_varint};
 
@@ -162,6 +163,18 @@ impl Encoder {
             self.parcel.pieces.push(data);
         }
         true
+    }
+}
+
+/// Drops the first `bytes` bytes.
+pub(super) fn skip(pieces: &mut VecDeque<Bytes>, mut bytes: usize) {
+    while let Some(piece) = pieces.front_mut() {
+        if bytes < piece.len() {
+            piece.advance(bytes);
+            return;
+        }
+        bytes -= piece.len();
+        pieces.pop_front();
     }
 }
 

@@ -15,11 +15,11 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use cetera_storage::compression::Compression;
 
 use super::compression::Sender;
-use super::frame::{BLOCK_BYTES_MAX, Parcel};
+use super::frame::{BLOCK_BYTES_MAX, Parcel, skip};
 use super::lock;
 use crate::metrics::PeerCounters;
 
@@ -171,18 +171,6 @@ impl State {
         if let Some(writer) = &self.writer {
             writer.wake_by_ref();
         }
-    }
-}
-
-/// Drops the first `bytes` bytes.
-pub(super) fn skip(pieces: &mut VecDeque<Bytes>, mut bytes: usize) {
-    while let Some(piece) = pieces.front_mut() {
-        if bytes < piece.len() {
-            piece.advance(bytes);
-            return;
-        }
-        bytes -= piece.len();
-        pieces.pop_front();
     }
 }
 

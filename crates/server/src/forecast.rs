@@ -190,7 +190,7 @@ impl Forecaster {
     /// Warns if compression has let the store outgrow the space that a restore on this disk would have.
     fn restore_warning(&self, published: &Published) -> Option<Warning> {
         let saved = Some(published.view.saved_bytes()).filter(|saved| *saved > self.reserve_bytes / 4)?;
-        // The restored member needs its reserve to accept writes. An automatic restore also keeps its source on this disk.
+        // Writes need the reserve. An automatic restore also keeps its source on this disk.
         let needed = saved + self.reserve_bytes + if crate::metrics::backup_flags().1 { published.db_bytes } else { 0 };
         let is_short = self.vfs.free_bytes(&self.dirs[1]).is_ok_and(|free| free < needed);
         is_short.then(|| Warning { topic: Topic::Restore.into(), ..Warning::default() })

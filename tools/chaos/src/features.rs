@@ -11,13 +11,9 @@ use cetera_testbed::process::Launch;
 use tokio::time::sleep;
 
 use crate::conn::Reply;
+use crate::member::{AUTO, COMPRESSION, REPLICA};
 use crate::nemesis::Harness;
 
-pub(crate) const AUTO: &str = "--initial-cluster-state=auto";
-pub(crate) const REPLICA: &str = "--read-replica";
-pub(crate) const COMPRESSION: &str = "--compression=on";
-/// One start in this many turns compression off.
-pub(crate) const STARTS_PER_UNCOMPRESSED: u64 = 4;
 /// The checks after the faults write no key with this prefix.
 const LIMITED_PREFIX: &str = "/kv/a";
 const LIMIT_INTERVAL: Duration = Duration::from_secs(1);

@@ -15,8 +15,13 @@ use tokio::time::{sleep, timeout};
 
 use crate::conn::{Conn, Reply};
 use crate::disk::{Disk, Hooks};
-use crate::{features, tls};
+use crate::tls;
 
+pub(crate) const AUTO: &str = "--initial-cluster-state=auto";
+pub(crate) const REPLICA: &str = "--read-replica";
+pub(crate) const COMPRESSION: &str = "--compression=on";
+/// One start in this many turns compression off.
+const STARTS_PER_UNCOMPRESSED: u64 = 4;
 /// Timeout for a member without faults to start serving.
 pub const SERVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The polling interval.
@@ -197,10 +202,10 @@ impl Member {
     /// Starts the process without waiting for it to serve.
     pub fn start(&self) -> Result<(), String> {
         let mut launch = self.current_launch();
-        if (self.starts.get() + 1).is_multiple_of(features::STARTS_PER_UNCOMPRESSED) {
-            launch.flags.retain(|flag| flag != features::COMPRESSION);
+        if (self.starts.get() + 1).is_multiple_of(STARTS_PER_UNCOMPRESSED) {
+            launch.flags.retain(|flag| flag != COMPRESSION);
         }
-        if self.is_replacement() && !self.has_flag(features::AUTO) {
+        if self.is_replacement() && !self.has_flag(AUTO) {
             launch.flags.extend(["--initial-cluster-state", "existing"].map(str::to_owned));
         }
         self.start_as(&launch)

@@ -12,9 +12,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::backup::Archive;
 use crate::conn::Reply;
-use crate::features;
 use crate::load::{self, Phase, Shared};
-use crate::member::{Member, SERVE_TIMEOUT};
+use crate::member::{AUTO, Member, SERVE_TIMEOUT};
 use crate::nemesis::Harness;
 use crate::state::equal_states;
 
@@ -63,7 +62,7 @@ pub async fn verify(
     let before = equal_hashes(harness, head).await?;
     equal_states(harness).await?;
     no_alarm(harness).await?;
-    if harness.members.len() > 1 && rng.chance(50) && !harness.members[0].has_flag(features::AUTO) {
+    if harness.members.len() > 1 && rng.chance(50) && !harness.members[0].has_flag(AUTO) {
         refuses_to_bootstrap(harness, rng).await?;
     }
     if harness.members.len() > 1 && rng.chance(50) {

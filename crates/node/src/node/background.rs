@@ -77,8 +77,8 @@ impl Node {
     pub(super) fn background(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         effects.more = self.has_slices() && !self.is_slice_loading;
         self.compaction.settle(self.state.store().is_compacting(), !self.has_slices(), &mut effects.replies);
-        if self.mode == Mode::Running {
-            effects.jobs.extend(self.format.follow(&self.state, self.now_ms));
+        if self.mode == Mode::Running && self.format.follow(&self.state, self.now_ms) {
+            effects.jobs.push(Job::RaiseFormat);
         }
         // A checkpoint would release the files of a fenced member's state, so they are saved first.
         if self.mode == Mode::Running && self.quarantine.is_pending() {

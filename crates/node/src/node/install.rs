@@ -128,7 +128,7 @@ impl Node {
     ) -> Result<(), Fatal> {
         state.store_mut().log_mut().defer_writes().map_err(fatal)?;
         state.store_mut().log_mut().set_compression(self.format.compression.clone());
-        effects.jobs.extend(self.format.follow(&state, self.now_ms));
+        effects.jobs.extend(self.format.follow(&state, self.now_ms).then_some(Job::RaiseFormat));
         let before = std::mem::replace(&mut self.state, state);
         if is_injected(Bug::SnapshotKeepsRoles) {
             self.state.keep_roles(&before);

@@ -31,8 +31,8 @@ use tokio::time::{Instant, Sleep};
 
 use super::Net;
 use crate::dial::{self, DialError, Dialled, Hello};
-use crate::frame::{ALIVE, Parcel};
-use crate::queue::{Queue, SLICES_MAX, skip};
+use crate::frame::{ALIVE, Parcel, skip};
+use crate::queue::{Queue, SLICES_MAX};
 use crate::stream::second_handle;
 
 /// The initial redial delay. It doubles after each failure.

@@ -10,8 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Harness, millis};
 use crate::conn::Reply;
-use crate::features;
-use crate::member::Member;
+use crate::member::{AUTO, Member, REPLICA};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two steps of a replacement.
@@ -111,7 +110,7 @@ impl Harness {
                 self.call_another(replacement.member, MethodId::MemberList, &list, rng).await;
             let Some(list) = list else { continue };
             let peer_url = member.peer_url();
-            if member.has_flag(features::AUTO) {
+            if member.has_flag(AUTO) {
                 self.await_rejoin(replacement, &list.members, rng).await?;
                 continue;
             }
@@ -165,9 +164,7 @@ impl Harness {
             self.begin(member, Replacement { old: listed.map_or(0, |it| it.id), ..replacement }, rng).await?;
         } else if !member.is_running() {
             member.start()?;
-        } else if listed
-            .is_some_and(|it| it.id != replacement.old && it.is_learner == member.has_flag(features::REPLICA))
-        {
+        } else if listed.is_some_and(|it| it.id != replacement.old && it.is_learner == member.has_flag(REPLICA)) {
             self.end_replacement(member).await;
         }
         Ok(())
