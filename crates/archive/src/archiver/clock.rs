@@ -28,6 +28,12 @@ impl Clock {
         }
     }
 
+    /// Returns how much time may have passed since `earlier`. The monotonic clock stops while a machine is suspended,
+    /// so a forward jump of the wall clock also counts.
+    pub(super) fn ms_since(self, earlier: Self) -> u64 {
+        (self.elapsed_ms - earlier.elapsed_ms).max(self.now_ms.saturating_sub(earlier.now_ms))
+    }
+
     /// Records that the wall clock may be this far ahead.
     pub(super) fn suspect(&mut self, ahead_ms: u64) {
         self.doubt = (self.doubt.0.max(ahead_ms), self.elapsed_ms);

@@ -45,10 +45,10 @@ pub(super) struct Marks {
     restorable: u64,
     /// The index and elapsed time of the oldest entry that has no sample and is not known to be restorable.
     overdue: Option<(u64, u64)>,
-    /// The elapsed time at which the member was last known to have a sound, current state.
-    observed_at: Option<u64>,
-    /// The elapsed time of the last call to [`Marks::record`].
-    recorded_at: Option<u64>,
+    /// When the member was last known to have a sound, current state.
+    observed_at: Option<Clock>,
+    /// When [`Marks::record`] was last called.
+    recorded_at: Option<Clock>,
     /// The member's repairs before the samples.
     repairs: u64,
 }
@@ -66,8 +66,7 @@ impl Marks {
         }
         let (index, leads) = (published.applied_index, published.leader == published.member_id);
         let sampled = self.samples.back().map_or(self.head, |last| last.mark.index);
-        let is_awake =
-            self.recorded_at.replace(clock.elapsed_ms).is_some_and(|at| clock.elapsed_ms - at <= UNOBSERVED_MS);
+        let is_awake = self.recorded_at.replace(clock).is_some_and(|at| clock.ms_since(at) <= UNOBSERVED_MS);
         if index > sampled {
             if self.samples.len() >= SAMPLES_MAX {
                 self.thin_out();
@@ -91,12 +90,12 @@ impl Marks {
 
     /// Returns whether the member has been current until now, so that its samples date their entries.
     pub(super) fn is_observing(&self, clock: Clock) -> bool {
-        self.observed_at.is_some_and(|at| clock.elapsed_ms - at <= UNOBSERVED_MS)
+        self.observed_at.is_some_and(|at| clock.ms_since(at) <= UNOBSERVED_MS)
     }
 
     /// Notes that the last sample is current.
     pub(super) fn observe(&mut self, clock: Clock) {
-        self.observed_at = Some(clock.elapsed_ms);
+        self.observed_at = Some(clock);
     }
 
     /// Drops the samples that the head has reached.

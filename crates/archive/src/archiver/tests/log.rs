@@ -343,3 +343,18 @@ fn a_restarted_member_dates_only_the_entries_that_it_saw_being_written() {
         assert_eq!(restarted.chunks().last().unwrap().header.coarse.len(), coarse);
     }
 }
+
+#[test]
+fn writes_around_a_suspension_have_a_coarse_mark() {
+    for (suspended_ms, coarse) in [(0, 0), (3_600_000, 1)] {
+        let world = World::running(Options::default());
+        world.archiver(1).sample();
+        world.write(1);
+        world.cluster.lock().now_ms += suspended_ms;
+        world.archiver(1).sample();
+        let first = world.cluster.index();
+        world.write(1);
+        world.settle();
+        assert_eq!(world.chunks().last().unwrap().header.coarse, [first][..coarse]);
+    }
+}
