@@ -54,7 +54,7 @@ impl Format {
     }
 }
 
-/// A migrating cluster has feature level 0, so it never does.
+/// Returns whether the feature level allows compression. During a migration, that level is 0.
 pub(crate) fn allows_compression(state: &State) -> bool {
     state.feature_level() >= COMPRESSION_FEATURE_LEVEL
 }

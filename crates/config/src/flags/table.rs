@@ -398,8 +398,8 @@ pub const SECTIONS: &[Section] = &[
                 // Helm and other YAML tools turn an unquoted `on` into `true`.
                 Choice(&["on", "off", "true", "false"]),
                 "off",
-                "Compress the values that this member stores and sends to other members. Once any member has started \
-                 to, older releases cannot run in the cluster.",
+                "Compress the values that this member stores and sends to other members. Once compression has \
+                 started on any member, older releases cannot run in the cluster.",
             ),
             flag(
                 "nospace-alarm-clears",

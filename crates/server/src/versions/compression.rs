@@ -18,22 +18,23 @@ use crate::proposer::Proposer;
 pub(super) struct Enabler {
     attempted: Option<Instant>,
     backoff: Duration,
-    /// The last obstacle that was logged, and whether the new level and the start were.
+    /// The member that the log last named as the reason for waiting.
     awaited: Option<u64>,
-    is_allowed: bool,
-    has_started: bool,
+    has_logged_level: bool,
+    has_logged_start: bool,
 }
 
 impl Enabler {
     /// Raises the level if that is requested, due and possible. Blocks while it queries the other members.
     pub(super) fn poll(&mut self, proposer: &Proposer) {
         let published = proposer.node.published();
-        if published.feature_level >= COMPRESSION_FEATURE_LEVEL && !std::mem::replace(&mut self.is_allowed, true) {
+        if published.feature_level >= COMPRESSION_FEATURE_LEVEL && !std::mem::replace(&mut self.has_logged_level, true)
+        {
             log::info!(
                 "compression has been enabled in this cluster, so version 0.1.x cannot run on this member's data"
             );
         }
-        if published.compression.is_active() && !std::mem::replace(&mut self.has_started, true) {
+        if published.compression.is_active() && !std::mem::replace(&mut self.has_logged_start, true) {
             log::info!("started compression");
         }
         let is_wanted = published.compression.is_requested() && published.feature_level < COMPRESSION_FEATURE_LEVEL;
