@@ -150,7 +150,7 @@ func (l *load) restartAllPods(r release) {
 func (l *load) upgradeThreeTimes(r release) {
 	secret := func() string { return r.kubectl("get", "secret/cetera-peer-tls", "--output=jsonpath={.data}") }
 	before := secret()
-	for _, value := range []string{"console=read-only", "resources.limits.memory=1Gi", "config.metrics=extensive"} {
+	for _, value := range []string{"console=read-only", "config.compression=on", "resources.limits.memory=1Gi"} {
 		lastToRestart := r.pods("metadata.uid")[0]
 		result := l.during(r, "upgrade to "+value, func() {
 			r.must(r.set(value))
@@ -165,6 +165,9 @@ func (l *load) upgradeThreeTimes(r release) {
 	}
 	if secret() != before {
 		r.Error("an upgrade regenerated the peer certificate")
+	}
+	for _, pod := range threePods {
+		r.awaitOutput(pod+" has compression on", "exec", "cetera-0", "--", "cetera", "status")
 	}
 }
 

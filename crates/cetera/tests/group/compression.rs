@@ -77,8 +77,12 @@ async fn compression_waits_for_every_member_and_can_be_turned_off() {
 
     let _third = three.start(&[all]);
     first.await_log(STARTED);
+    let wal_bytes = |place| metric(place, "etcd_disk_wal_write_bytes_total").expect("a counter");
+    let before = [one, two].map(wal_bytes);
     write(one, 1).await;
     places.iter().for_each(|place| assert_serves(place, 1));
+    let (compressed, plain) = (wal_bytes(one) - before[0], wal_bytes(two) - before[1]);
+    assert!(compressed > 0.0 && 5.0 * compressed < plain, "{compressed} of {plain} bytes");
     for part in ["store", "wal", "peers"] {
         let name = format!("cetera_compression_ratio{{part=\"{part}\"}}");
         assert!(metric(one, &name) > Some(5.0) && metric(two, &name).is_none(), "{part}: {:?}", metric(one, &name));
@@ -124,6 +128,7 @@ async fn a_snapshot_restores_to_format_1_and_a_salvage_lists_dependent_keys() {
     let [one, two, _] = &three(&dir);
     let member = one.start_with(&[&cluster(&[one]), ON], &[("CETERA_TEST_CHECKPOINT_BYTES", "65536")]);
     member.await_log(STARTED);
+    await_status(one, "one has compression on, and no ratio to report yet.");
     write(one, 0).await;
     let file = dir.path().join("saved.db");
     until(&one.client, &["snapshot", "save", &file.to_string_lossy()], |_| true);
@@ -137,6 +142,9 @@ async fn a_snapshot_restores_to_format_1_and_a_salvage_lists_dependent_keys() {
     await_checkpoint(one);
     stop(member);
     damage_frame(one);
+    let damaged = one.start(&[&cluster(&[one])]);
+    damaged.await_log("no other member can repair it");
+    damaged.await_exit();
     std::fs::remove_dir_all(one.data.join("member/wal")).expect("removed");
     let mut salvage = Command::new(CETERA);
     let output =

@@ -81,6 +81,26 @@ fn a_cluster_forms_and_transfers_a_snapshot() {
 }
 
 #[test]
+fn tunnels_are_compressed_in_both_directions() {
+    let mut cluster = behind_proxies();
+    for member in &mut cluster.members {
+        member.launch.flags.push("--compression=on".to_owned());
+        member.start(Cetera);
+    }
+    cluster.members.iter_mut().for_each(|member| _ = member.await_log("started compression"));
+    for writer in &cluster.members {
+        let value = format!("{:600}", writer.name()).repeat(1_000);
+        put(writer, "key", &value);
+        for reader in &cluster.members {
+            assert!(eventually("a read", || reader.connect()?.get("key")).as_ref() == Some(&value));
+        }
+        let metrics = writer.http_get("/metrics").unwrap();
+        let ratio = metrics.lines().find_map(|line| line.strip_prefix("cetera_compression_ratio{part=\"peers\"} "));
+        assert!(ratio.and_then(|ratio| ratio.parse().ok()) > Some(5.0), "{}: {ratio:?}", writer.name());
+    }
+}
+
+#[test]
 #[ignore = "needs REAL_ETCD"]
 fn every_member_serves_after_every_swap() {
     let mut cluster = behind_proxies();
