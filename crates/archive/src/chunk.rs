@@ -44,6 +44,15 @@ pub struct Header {
     pub recipients: Vec<String>,
 }
 
+impl Header {
+    /// Returns whether a mark at one of the chunk's entries may be much later than the entries before it. The chunk's
+    /// first mark at or after that entry decides. Without one, nothing shows that the member observed them.
+    pub(crate) fn is_coarse_at(&self, index: u64) -> bool {
+        let covering = self.marks.get(self.marks.partition_point(|mark| mark.index < index));
+        covering.is_none_or(|mark| self.coarse.contains(&mark.index))
+    }
+}
+
 /// Returns a chunk. `fill` writes its entries with [`write_entry`] and returns its header, so that a chunk can end
 /// wherever it is full without holding its entries in memory.
 pub fn encode(

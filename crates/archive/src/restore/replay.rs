@@ -199,7 +199,9 @@ impl<'a> Replay<'a> {
             return Ok(ControlFlow::Break(()));
         }
         self.add_marks(chunk.header.marks.iter().copied());
-        self.coarse.extend(&chunk.header.coarse);
+        // A base may have been taken between two of the chunk's marks.
+        let marked = self.marks.range(..=name.last).map(|(index, _)| *index).chain([self.passed.index]);
+        self.coarse.extend(marked.filter(|index| *index >= name.first && chunk.header.is_coarse_at(*index)));
         self.may_be_forked |= chunk.header.epoch.is_none();
         loop {
             let applied = self.state.applied_index();

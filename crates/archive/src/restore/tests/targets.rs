@@ -331,6 +331,20 @@ fn a_time_between_coarse_marks_needs_a_choice() {
 }
 
 #[test]
+fn a_base_does_not_hide_an_unobserved_period() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cluster.put("key", "");
+    fixture.cluster.advance(30_000);
+    fixture.base();
+    fixture.puts(1);
+    fixture.chunk(12, 13, |header, _| {
+        header.marks.retain(|mark| mark.index == 13);
+        header.coarse = vec![13];
+    });
+    fixture.assert_fails(Time(START_MS + 20_000), &["not recorded", "--to-revision 10)", "--to-revision 11)"]);
+}
+
+#[test]
 fn a_wrong_mark_without_a_new_revision_does_not_hide_later_writes() {
     let (mut fixture, _) = Fixture::with_three_chunks();
     fixture.cluster.lock().now_ms += 30_000;
