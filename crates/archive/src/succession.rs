@@ -35,6 +35,11 @@ impl Claim<'_> {
         self.timeline.start.as_ref()?.earlier.iter().find(|it| it.timeline_id == older.timeline.id).copied()
     }
 
+    /// Returns whether this timeline has all writes of `older`, or has given them up by taking over the archive.
+    pub(crate) fn supersedes(&self, older: &Claim) -> bool {
+        !older.has_outlived(self) && (self.is_owner || self.record_of(older).is_none_or(|it| !it.is_ahead))
+    }
+
     /// Returns whether this timeline's head was written after `newer` began.
     pub(crate) fn has_outlived(&self, newer: &Claim) -> bool {
         self.head.is_some_and(|Head { mark, .. }| match newer.record_of(self) {

@@ -123,11 +123,12 @@ impl Archiver {
     pub(super) fn contenders(&self) -> Result<Vec<Earlier>, Error> {
         let entries = Entries::read(&*self.store, &self.source.published(), false)?;
         let earlier = |at: usize| {
-            let Entry { timeline, head, .. } = &entries.0[at];
+            let Entry { timeline, head, relation, .. } = &entries.0[at];
             Earlier {
                 timeline_id: timeline.id,
                 end: head.as_ref().map(|it| it.mark).unwrap_or_default(),
-                is_ahead: false,
+                // Their logs are not compared, so any of this cluster's may have more writes.
+                is_ahead: *relation != Relation::Unrelated,
             }
         };
         Ok(Succession::of(&entries.claims()).contenders.into_iter().map(earlier).collect())

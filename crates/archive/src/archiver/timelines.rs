@@ -11,7 +11,7 @@ use crate::catalog::{self, Catalog};
 use crate::records::{self, Cause, Earlier, Epoch, FORMAT, Hex, Mark, Start, Timeline};
 use crate::status::{Failure, FailureCause};
 use crate::store::StoreErrorKind;
-use crate::succession::Claim;
+use crate::succession::{self, Claim};
 use crate::{Error, Store, layout};
 
 /// A member considers this many of the newest timelines, and older ones only until it finds its own history.
@@ -136,13 +136,15 @@ impl Archiver {
         }
         let read = |((number, timeline), _): &((u32, Timeline), _)| End::read(&*self.store, *number, timeline.clone());
         let ends = survey.recent.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        let is_owner = |end: &End| succession::is_owner(&*self.store, end.number(), &end.timeline);
+        let owners = ends.iter().map(is_owner).collect::<Result<Vec<_>, _>>()?;
         // The newest timeline may belong to another cluster, which says nothing about this one's own.
         let related = survey.recent.iter().zip(&ends).find(|((_, relation), _)| *relation != Relation::Unrelated);
         ends.first().into_iter().chain(related.map(|(_, end)| end)).try_for_each(|end| self.check_encryption(end))?;
         let mut distant = if survey.recent.len() < RECENT_MAX { Vec::new() } else { self.contenders()? };
         distant.retain(|it| ends.iter().all(|end| end.timeline.id != it.timeline_id));
         let Some(state) = self.current_state().filter(|_| self.leads_in(term)) else { return Ok(None) };
-        let earlier = [self.compare(&state, survey, &ends), distant].concat();
+        let earlier = [self.compare(&state, survey, &ends, owners), distant].concat();
         let (published, index) = (self.source.published(), state.applied_index);
         let mut shared = self.shared();
         let mark = Mark { index, revision: state.view.revision(), time_ms: shared.clock.now_ms };
@@ -170,13 +172,12 @@ impl Archiver {
     }
 
     /// Describes the ends of the recent timelines, and whether they have writes that `state` may lack.
-    fn compare<'a>(&self, state: &StateExport, survey: &Survey, ends: &'a [End]) -> Vec<Earlier> {
-        // The operator has given up the timelines before the last one that has a base and is not a guest. A guest may
-        // have stopped before it marked its head, so this excludes the timelines that were written after it began.
-        let mut chosen = None;
-        let describe = |((_, relation), end): (&(_, Relation), &'a End)| {
-            let claim = Claim { timeline: &end.timeline, head: end.head.as_ref(), is_owner: false };
-            let is_given_up = chosen.is_some_and(|chosen| !claim.has_outlived(&chosen));
+    fn compare<'a>(&self, state: &StateExport, survey: &Survey, ends: &'a [End], owners: Vec<bool>) -> Vec<Earlier> {
+        // The last timeline that has a base and is not a guest stands for the earlier ones that it supersedes.
+        let mut chosen: Option<Claim> = None;
+        let describe = |(((_, relation), end), is_owner): ((&(_, Relation), &'a End), bool)| {
+            let claim = Claim { timeline: &end.timeline, head: end.head.as_ref(), is_owner };
+            let is_given_up = chosen.is_some_and(|chosen| chosen.supersedes(&claim));
             let (is_relevant, reach) = (*relation != Relation::Unrelated && !is_given_up, end.reach());
             if is_relevant && claim.head.is_some_and(|head| head.base.is_some() && !head.guest) {
                 chosen = Some(claim);
@@ -187,7 +188,7 @@ impl Archiver {
                 is_relevant && if *relation == Relation::Own { end.contradicts(state) } else { !is_continued() };
             Earlier { timeline_id: end.timeline.id, end: reach, is_ahead }
         };
-        survey.recent.iter().zip(ends).map(describe).collect()
+        survey.recent.iter().zip(ends).zip(owners).map(describe).collect()
     }
 
     /// Announces a timeline if this member has just created it, and tests whether the store could have prevented a
@@ -200,7 +201,8 @@ impl Archiver {
         let mut shared = self.shared();
         let started = format!("started backup timeline {number}");
         let start = timeline.start.as_ref();
-        let ahead = start.and_then(|start| start.earlier.iter().find(|earlier| earlier.is_ahead));
+        let ahead =
+            start.and_then(|start| start.earlier.iter().filter(|it| it.is_ahead).max_by_key(|it| it.end.revision));
         match timeline.cause {
             Cause::Bootstrap => shared.inform(started),
             Cause::Restore => shared.inform(format!("{started}, because the cluster was restored")),

@@ -345,6 +345,28 @@ fn an_abandoned_branch_does_not_hide_the_writes_that_a_forced_cluster_lacks() {
 }
 
 #[test]
+fn repeated_forcing_gives_up_the_original_writes_only_with_a_takeover() {
+    let mut world = World::running(Options::default());
+    world.write(3);
+    world.settle();
+    let (history, original) = (world.cluster.lock().history, world.catalog().timeline.id);
+    // The original timeline is eventually too old to be among the recent ones.
+    for number in 2..=13 {
+        world = successor(&world, |cluster| {
+            cluster.lock().history = History { branch: number, ..history };
+            cluster.elect(1);
+        });
+        let earlier = world.catalog().timeline.start.unwrap().earlier;
+        let is_ahead = earlier.iter().any(|it| it.timeline_id == original && it.is_ahead);
+        let is_warned = world.warnings(1).iter().any(|it| it.contains("an earlier timeline reaches revision 5,"));
+        assert_eq!((is_ahead, is_warned), (number <= 12, number <= 12), "timeline {number}");
+        if number < 12 {
+            world.delete(&layout::owner(world.catalog().number));
+        }
+    }
+}
+
+#[test]
 fn a_member_that_is_cut_off_does_not_report_the_head_of_a_copy() {
     let world = World::running(Options::default());
     let (copy, before) = (copy_of(&world), world.archiver(3).status().head);
