@@ -92,7 +92,15 @@ fn restore(invocation: &Invocation) -> Result<(), Exit> {
         let start = start(founding);
         let members = start.initial_members.clone();
         recovery::create_restored(vfs, dir, &start, |log| Ok(import::read(log, &snapshot, tables, members, bump)?))
-            .map_err(|Failed { text, is_of_file }| if is_of_file { unreadable(file, text) } else { Exit::error(text) })
+            .map_err(|failed| match failed {
+                Failed::Snapshot(text) => unreadable(file, text),
+                Failed::Flag(text) => Exit::error(text),
+                Failed::Disk(text) => Exit::error(format!(
+                    "{text}; nothing was restored to {:?}. Check its disk and restore again before you start the \
+                     member, or it may start without data",
+                    target.data_dir()
+                )),
+            })
     })?;
     for fields in added {
         log::line("info", None, "added member", &fields);
@@ -132,20 +140,25 @@ fn start(founding: Founding) -> Start {
     start
 }
 
-struct Failed {
-    text: String,
-    /// The snapshot file caused the failure.
-    is_of_file: bool,
+/// The cause of a failure, with its message.
+enum Failed {
+    Snapshot(String),
+    Flag(String),
+    Disk(String),
 }
 
 impl From<import::Error> for Failed {
     fn from(error: import::Error) -> Failed {
-        Failed { text: error.to_string(), is_of_file: matches!(error, import::Error::Snapshot(_)) }
+        match error {
+            import::Error::Snapshot(text) => Failed::Snapshot(text),
+            import::Error::Log(text) => Failed::Disk(text),
+            import::Error::BumpTooHigh(_) => Failed::Flag(error.to_string()),
+        }
     }
 }
 
 impl From<StartError> for Failed {
     fn from(error: StartError) -> Failed {
-        Failed { text: error.to_string(), is_of_file: false }
+        Failed::Disk(error.to_string())
     }
 }

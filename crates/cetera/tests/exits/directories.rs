@@ -104,6 +104,16 @@ fn a_failed_restore_changes_nothing() {
 }
 
 #[test]
+fn a_failed_retry_of_an_interrupted_restore_still_keeps_the_server_out() {
+    let site = site_with_snapshot();
+    let restore = "$CETERA util snapshot restore saved.db --data-dir new";
+    let error = site.sh(&format!("mkdir -p new/.cetera-restore; trap '' XFSZ; ulimit -f 100; ! {restore}"));
+    assert!(error.contains("nothing was restored to \"new\""), "{error}");
+    site.assert_refused("new", None, "has not finished");
+    site.sh(&format!("{restore}; test ! -e new/.cetera-restore"));
+}
+
+#[test]
 fn restore_does_not_write_inside_its_source() {
     let site = Site::new();
     site.sh("ln -s data/member alias");

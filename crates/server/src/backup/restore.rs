@@ -19,6 +19,8 @@ use super::Target;
 
 /// A longer wait for the archive's owner is left to the applicant's retries, so that it keeps surveying its peers.
 const SLEEP_MAX: Duration = Duration::from_secs(20);
+/// This part of an error names a flag that only `cetera backup` has.
+pub(super) const TEMP_DIR_ADVICE: &str = " or set --temp-dir";
 const IN_USE: &str = "a running cluster still writes to it; give each cluster its own --backup-url. If that cluster is \
                       gone and this one is meant to replace it, restart this member";
 
@@ -70,6 +72,7 @@ impl Target {
             _ if error.to_string().contains("--key-file") => {
                 error.to_string().replace("--key-file", "--backup-key-file")
             }
+            _ if error.to_string().ends_with(TEMP_DIR_ADVICE) => error.to_string().replace(TEMP_DIR_ADVICE, ""),
             _ => format!("{error}; to choose another point, restore manually with `cetera backup restore`"),
         })?;
         check_list(&created.members, &start.initial_members)?;

@@ -62,7 +62,7 @@ impl Seed {
                 };
                 let created = Archive::load(store.as_ref())
                     .and_then(|archive| restore::create_member_at(&reader, &archive, *point, dir, start))
-                    .map_err(|error| error.to_string().replace("--key-file", "--restore-key-file"))?;
+                    .map_err(explain)?;
                 log::info!(
                     "restored the backup; waiting for the other members to restore the same point",
                     "timeline" = u64::from(created.timeline),
@@ -79,6 +79,11 @@ impl Seed {
                 Box::new(std::fs::File::open(path).map_err(|error| format!("{}: {error}", path.display()))?)
             }
         };
-        restore::create_member_from(vfs, snapshot, dir, start).map_err(|error| error.to_string())
+        restore::create_member_from(vfs, snapshot, dir, start).map_err(explain)
     }
+}
+
+/// Adapts the advice in an error to the server's flags.
+fn explain(error: cetera_archive::Error) -> String {
+    error.to_string().replace("--key-file", "--restore-key-file").replace(super::restore::TEMP_DIR_ADVICE, "")
 }

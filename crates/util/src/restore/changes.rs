@@ -14,6 +14,8 @@ pub(super) struct Changes {
     /// New directories, parents first.
     created: Vec<PathBuf>,
     staging: Vec<PathBuf>,
+    /// The staging directories of an interrupted restore, which must keep servers out until a restore succeeds.
+    interrupted: Vec<PathBuf>,
     /// Entries that were moved out of the staging directories.
     published: Vec<PathBuf>,
     locks: Vec<File>,
@@ -46,8 +48,10 @@ impl Changes {
     pub(super) fn stage(&mut self, dir: &Path) -> Result<(), String> {
         match fs::remove_dir_all(dir) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("remove", dir, &error)),
-            _ => self.staging.push(dir.to_owned()),
+            Err(_) => {}
+            Ok(()) => self.interrupted.push(dir.to_owned()),
         }
+        self.staging.push(dir.to_owned());
         RealVfs.create_dir_all(dir).map_err(|error| failed("mkdir", dir, &error))?;
         sync_parent(dir)
     }
@@ -96,6 +100,10 @@ impl Changes {
         }
         for dir in self.staging.iter().rev() {
             let _ = fs::remove_dir_all(dir);
+        }
+        for dir in &self.interrupted {
+            let _ = RealVfs.create_dir_all(dir);
+            let _ = sync_parent(dir);
         }
         for dir in self.created.iter().rev() {
             let _ = fs::remove_dir(dir);
