@@ -142,16 +142,19 @@ async fn a_snapshot_restores_to_format_1_and_a_salvage_lists_dependent_keys() {
     await_checkpoint(one);
     stop(member);
     damage_frame(one);
-    let damaged = one.start(&[&cluster(&[one])]);
-    damaged.await_log("no other member can repair it");
-    damaged.await_exit();
-    std::fs::remove_dir_all(one.data.join("member/wal")).expect("removed");
+    let (wal, aside) = (one.data.join("member/wal"), dir.path().join("wal"));
+    std::fs::rename(&wal, &aside).expect("moved");
     let mut salvage = Command::new(CETERA);
     let output =
         salvage.args(["util", "snapshot", "salvage"]).arg(&one.data).arg(dir.path().join("salvaged.db")).output();
     let output = output.expect("the binary runs");
     let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!((0..KEYS).all(|number| report.contains(&format!("/pods/{number:02}"))), "{report}");
+
+    std::fs::rename(aside, wal).expect("moved back");
+    let damaged = one.start(&[&cluster(&[one])]);
+    damaged.await_log("no other member can repair it");
+    damaged.await_exit();
 }
 
 #[cfg(feature = "fault-hooks")]
