@@ -1,9 +1,11 @@
 //! Estimates when the quota or the disk will be full, and finds the prefix that is responsible.
 
+#[cfg(test)]
+mod tests;
 mod trend;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -104,15 +106,19 @@ pub(crate) fn history_bytes(published: &Published) -> u64 {
 /// Samples the store and the disk.
 pub(crate) struct Forecaster {
     vfs: Arc<dyn Vfs>,
-    /// The directories of the store and of the write-ahead log, and the space that each must keep free.
+    /// The directories of the write-ahead log and of the store, and the space that each must keep free.
     dirs: [PathBuf; 2],
     reserve_bytes: u64,
+    segments: SegmentBytes,
     quota_bytes: Option<u64>,
     /// History does not count toward an outage that is further away than this, because compaction will come first.
     history_horizon: Duration,
     store: Trend,
     live: Trend,
     disks: [Trend; 2],
+    /// The space that the segments of both logs take, over time and when they were last counted.
+    allocation: Trend,
+    allocated: Option<i64>,
     /// [`Published::retained_log_bytes`] at the last sample.
     retained: u64,
     /// The store's compression ratio at the last sample.
@@ -121,8 +127,14 @@ pub(crate) struct Forecaster {
     next_baseline: Option<(Sizes, u64)>,
 }
 
+/// The sizes in which the write-ahead log and the store allocate disk space.
+pub(crate) struct SegmentBytes {
+    pub(crate) wal: u64,
+    pub(crate) store: u64,
+}
+
 impl Forecaster {
-    pub(crate) fn new(config: &Config, vfs: Arc<dyn Vfs>, reserve_bytes: u64) -> Forecaster {
+    pub(crate) fn new(config: &Config, vfs: Arc<dyn Vfs>, reserve_bytes: u64, segments: SegmentBytes) -> Forecaster {
         let member = config.data_dir.join("member");
         let history_horizon = match config.auto_compaction {
             _ if config.compact_when_full => Duration::ZERO,
@@ -133,11 +145,14 @@ impl Forecaster {
             vfs,
             dirs: [member.join(datadir::WAL), member],
             reserve_bytes,
+            segments,
             quota_bytes: config.quota_bytes,
             history_horizon,
             store: Trend::default(),
             live: Trend::default(),
             disks: Default::default(),
+            allocation: Trend::default(),
+            allocated: None,
             retained: 0,
             ratio: 1.0,
             next_baseline: None,
@@ -155,7 +170,8 @@ impl Forecaster {
         let quota = quota.and_then(|quota| self.quota_warning(quota, bytes, history));
         let warnings =
             quota.into_iter().chain(self.disk_warning(now, published.retained_log_bytes, 2 * history > bytes));
-        let warnings = warnings.chain(self.restore_warning(published));
+        let (saved, (_, is_automatic)) = (published.view.saved_bytes(), crate::metrics::backup_flags());
+        let warnings = warnings.chain(self.restore_warning(bytes, saved, is_automatic));
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();
         let is_filling = !published.alarms.is_empty() || warnings.iter().any(Warning::is_of_keys);
         forecast.lock().warnings = warnings;
@@ -187,13 +203,24 @@ impl Forecaster {
         (seconds_left.is_some() || is_nearly_full).then_some(warning)
     }
 
-    /// Warns if compression has let the store outgrow the space that a restore on this disk would have.
-    fn restore_warning(&self, published: &Published) -> Option<Warning> {
-        let saved = Some(published.view.saved_bytes()).filter(|saved| *saved > self.reserve_bytes / 4)?;
-        // Writes need the reserve. An automatic restore also keeps its source on this disk.
-        let needed = saved + self.reserve_bytes + if crate::metrics::backup_flags().1 { published.db_bytes } else { 0 };
-        let is_short = self.vfs.free_bytes(&self.dirs[1]).is_ok_and(|free| free < needed);
+    /// Warns if compression has let a store of `bytes` outgrow the space that a restore in its place would have.
+    fn restore_warning(&self, bytes: u64, saved: u64, is_automatic: bool) -> Option<Warning> {
+        let [restored, stored] =
+            [bytes, bytes.saturating_sub(saved)].map(|it| it.next_multiple_of(self.segments.store));
+        // Writes need the reserve. Before them, an automatic restore needs a temporary store and a snapshot of it.
+        let needed = restored - stored + self.reserve_bytes.max(if is_automatic { restored + bytes } else { 0 });
+        let is_short = saved > self.reserve_bytes / 4
+            && needed > self.reserve_bytes
+            && self.vfs.free_bytes(&self.dirs[1]).is_ok_and(|free| free < needed);
         is_short.then(|| Warning { topic: Topic::Restore.into(), ..Warning::default() })
+    }
+
+    /// Estimates the space that both logs take from the number of their files.
+    fn count_allocated(&self) -> i64 {
+        let ([wal, member], list) = (&self.dirs, |dir: &Path| self.vfs.list(dir).unwrap_or_default());
+        let logs = datadir::logs(&*self.vfs, member).unwrap_or_default().into_iter().map(datadir::log_name);
+        let segments: usize = logs.map(|name| list(&member.join(name)).len()).sum();
+        (list(wal).len() as u64 * self.segments.wal + segments as u64 * self.segments.store) as i64
     }
 
     /// Samples the disks. Files are allocated in large steps, so close to the reserve, the warning does not depend on
@@ -205,6 +232,8 @@ impl Forecaster {
             self.disks = Default::default();
         }
         let spaces = self.dirs.each_ref().map(|dir| i64::try_from(self.vfs.free_bytes(dir).ok()?).ok());
+        let allocated = self.allocated.filter(|_| !is_growing).unwrap_or_else(|| self.count_allocated());
+        self.allocation.record(now, *self.allocated.insert(allocated));
         let disks = spaces.into_iter().zip(&mut self.disks).filter_map(|(free, trend)| {
             let free = free?;
             let holds_log = spaces[0].is_some_and(|of_log| (of_log - free).abs() <= reserve);
@@ -217,12 +246,16 @@ impl Forecaster {
         });
         let outlook = disks.min_by_key(|outlook| outlook.as_ref().map_or(Duration::MAX, |it| it.time_left))?;
         let stored_growth = |period| (self.store.growth(period) as f64 / self.ratio) as i64;
+        // A file that was created just before the period may have been filled during it.
+        let ahead =
+            |period| self.allocation.growth(period).max(self.allocation.growth(period + RECENT)).clamp(0, reserve);
         Some(Warning {
             topic: Topic::Disk.into(),
             seconds_left: outlook.as_ref().map(|it| it.time_left.as_secs() as i64),
             // The write-ahead log has a second copy of recent writes, and files are allocated ahead of them.
-            is_store: outlook
-                .is_some_and(|it| 4 * stored_growth(it.period) + if is_growing { reserve } else { 0 } >= it.growth),
+            is_store: outlook.is_some_and(|it| {
+                4 * stored_growth(it.period) + if is_growing { ahead(it.period) } else { 0 } >= it.growth
+            }),
             is_history,
             ..Warning::default()
         })

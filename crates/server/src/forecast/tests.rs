@@ -1,0 +1,54 @@
+//! Tests the warnings about disks, with sizes that are scaled down from megabytes to kilobytes.
+
+use cetera_storage::vfs::MemoryVfs;
+
+use super::*;
+
+const KB: u64 = 1_000;
+
+fn forecaster(free: u64) -> (Arc<MemoryVfs>, Forecaster) {
+    let config = Config::read(&["--data-dir=/data".into()], std::iter::empty(), &mut Vec::new()).expect("valid flags");
+    let vfs = Arc::new(MemoryVfs::new());
+    for dir in ["/data/member/wal", "/data/member/log"] {
+        vfs.create_dir_all(Path::new(dir)).expect("a directory");
+    }
+    vfs.set_capacity(free);
+    (vfs.clone(), Forecaster::new(&config, vfs, 96 * KB, SegmentBytes { wal: 16 * KB, store: 64 * KB }))
+}
+
+#[test]
+fn the_restore_warning_counts_whole_segments() {
+    let warns = |free, bytes, saved, is_automatic| {
+        forecaster(free * KB).1.restore_warning(bytes * KB, saved * KB, is_automatic).is_some()
+    };
+    assert_eq!([159, 160].map(|free| warns(free, 84, 35, false)), [true, false]);
+    assert!(!warns(97, 54, 53, false), "the restored store fits in the same segment");
+    assert_eq!([117, 118].map(|free| warns(free, 54, 53, true)), [true, false]);
+    assert!(!warns(100, 500, 0, true), "the store is not compressed");
+}
+
+#[test]
+fn the_keys_are_blamed_only_for_their_own_growth() {
+    for (written_per_second, ratio, new_file, is_store) in [
+        (10, 1.0, "/data/other", false),
+        (10, 1.0, "/data/member/wal/segment", true),
+        (10, 1.0, "/data/member/log/segment", true),
+        (1_000, 1.0, "/data/other", true),
+        (1_000, 50.0, "/data/other", false),
+    ] {
+        let (vfs, mut forecaster) = forecaster(180 * KB);
+        forecaster.ratio = ratio;
+        let mut warning = None;
+        for second in 0..=20 {
+            if second == 10 {
+                vfs.create(Path::new(new_file)).expect("a file");
+                vfs.set_capacity(165 * KB);
+            }
+            let now = Duration::from_secs(second);
+            forecaster.store.record(now, written_per_second * second as i64);
+            warning = forecaster.disk_warning(now, 0, false);
+        }
+        let verdict = warning.filter(|it| it.seconds_left.is_some()).map(|it| it.is_store);
+        assert_eq!(verdict, Some(is_store), "{written_per_second} bytes per second at {ratio}:1, and {new_file}");
+    }
+}
