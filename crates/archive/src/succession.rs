@@ -35,6 +35,10 @@ impl Claim<'_> {
         self.timeline.start.as_ref()?.earlier.iter().find(|it| it.timeline_id == older.timeline.id).copied()
     }
 
+    pub(crate) fn has_base(&self) -> bool {
+        self.head.is_some_and(|head| head.base.is_some())
+    }
+
     /// Returns whether this timeline has all writes of `older`, or has given them up by taking over the archive.
     pub(crate) fn supersedes(&self, older: &Claim) -> bool {
         !older.has_outlived(self) && (self.is_owner || self.record_of(older).is_none_or(|it| !it.is_ahead))
@@ -72,7 +76,7 @@ impl Succession {
                 Cause::Restore | Cause::ForceNewCluster => false,
                 Cause::Bootstrap => {
                     !History::parse(&claim.timeline.history).is_some_and(History::is_from_etcd)
-                        && rivals().any(|rival| rival.is_owner || rival.head.is_some_and(|head| head.base.is_some()))
+                        && rivals().any(|rival| rival.is_owner || rival.has_base())
                 }
                 Cause::Rollback => {
                     let mut own =

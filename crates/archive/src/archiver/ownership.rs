@@ -122,16 +122,20 @@ impl Archiver {
     /// Returns the ends of the contenders, which a new timeline must record even if many guests have followed them.
     pub(super) fn contenders(&self) -> Result<Vec<Earlier>, Error> {
         let entries = Entries::read(&*self.store, &self.source.published(), false)?;
-        let earlier = |at: usize| {
-            let Entry { timeline, head, relation, .. } = &entries.0[at];
+        let claims = entries.claims();
+        let Succession { contenders, .. } = Succession::of(&claims);
+        let is_related = |at: usize| entries.0[at].relation != Relation::Unrelated;
+        let earlier = |&at: &usize| {
+            let claim = &claims[at];
+            // The logs are not compared here, so a later contender must account for this one's writes.
+            let mut later = contenders.iter().filter(|it| **it > at && is_related(**it)).map(|it| &claims[*it]);
             Earlier {
-                timeline_id: timeline.id,
-                end: head.as_ref().map(|it| it.mark).unwrap_or_default(),
-                // Their logs are not compared, so any of this cluster's may have more writes.
-                is_ahead: *relation != Relation::Unrelated,
+                timeline_id: claim.timeline.id,
+                end: claim.head.map(|it| it.mark).unwrap_or_default(),
+                is_ahead: is_related(at) && !later.any(|it| it.has_base() && it.supersedes(claim)),
             }
         };
-        Ok(Succession::of(&entries.claims()).contenders.into_iter().map(earlier).collect())
+        Ok(contenders.iter().map(earlier).collect())
     }
 
     /// Updates the tenure's next head, and takes over the archive if that is due. Returns whether the member may write.

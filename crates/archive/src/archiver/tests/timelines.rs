@@ -367,6 +367,21 @@ fn repeated_forcing_gives_up_the_original_writes_only_with_a_takeover() {
 }
 
 #[test]
+fn repeated_forcing_of_a_current_member_reports_no_lost_writes() {
+    let mut world = World::running(Options::default());
+    for branch in 2..=12 {
+        world.cluster.lock().history.branch = branch;
+        world.cluster.elect(1);
+        world = World::with(world.cluster.clone(), world.store.fork(), Options::default());
+        world.write(1);
+        (0..2).for_each(|_| world.settle());
+        let earlier = world.catalog().timeline.start.unwrap().earlier;
+        assert_eq!(earlier.iter().filter(|it| !it.is_ahead).count() as u64, branch - 1, "{earlier:?}");
+        world.delete(&layout::owner(world.catalog().number));
+    }
+}
+
+#[test]
 fn a_member_that_is_cut_off_does_not_report_the_head_of_a_copy() {
     let world = World::running(Options::default());
     let (copy, before) = (copy_of(&world), world.archiver(3).status().head);
