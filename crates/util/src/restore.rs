@@ -96,9 +96,10 @@ fn restore(invocation: &Invocation) -> Result<(), Exit> {
                 Failed::Snapshot(text) => unreadable(file, text),
                 Failed::Flag(text) => Exit::error(text),
                 Failed::Disk(text) => Exit::error(format!(
-                    "{text}; nothing was restored to {:?}. Check its disk and restore again before you start the \
-                     member, or it may start without data",
-                    target.data_dir()
+                    "{text}; nothing was restored to {:?} or {:?}. Check their free space, and restore again before \
+                     you start the member, or it may start without data",
+                    target.data_dir(),
+                    target.wal_dir()
                 )),
             })
     })?;

@@ -44,14 +44,18 @@ impl Changes {
         Ok(())
     }
 
-    /// Creates an empty temporary directory, replacing the one of an interrupted restore.
+    /// Creates an empty temporary directory, or empties the one of an interrupted restore.
     pub(super) fn stage(&mut self, dir: &Path) -> Result<(), String> {
-        match fs::remove_dir_all(dir) {
+        let cleared = if dir.symlink_metadata().is_ok_and(|it| it.is_dir()) {
+            self.interrupted.push(dir.to_owned());
+            remove_entries(dir)
+        } else {
+            fs::remove_dir_all(dir)
+        };
+        match cleared {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("remove", dir, &error)),
-            Err(_) => {}
-            Ok(()) => self.interrupted.push(dir.to_owned()),
+            _ => self.staging.push(dir.to_owned()),
         }
-        self.staging.push(dir.to_owned());
         RealVfs.create_dir_all(dir).map_err(|error| failed("mkdir", dir, &error))?;
         sync_parent(dir)
     }
@@ -96,19 +100,23 @@ impl Changes {
     /// Reverts all changes. Errors are ignored, because the one that failed the restore matters more.
     pub(super) fn undo(self) {
         for to in self.published.iter().rev() {
-            let _ = fs::remove_file(to).or_else(|_| fs::remove_dir_all(to));
+            let _ = remove(to);
         }
         for dir in self.staging.iter().rev() {
-            let _ = fs::remove_dir_all(dir);
-        }
-        for dir in &self.interrupted {
-            let _ = RealVfs.create_dir_all(dir);
-            let _ = sync_parent(dir);
+            let _ = if self.interrupted.contains(dir) { remove_entries(dir) } else { fs::remove_dir_all(dir) };
         }
         for dir in self.created.iter().rev() {
             let _ = fs::remove_dir(dir);
         }
     }
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_file(path).or_else(|_| fs::remove_dir_all(path))
+}
+
+fn remove_entries(dir: &Path) -> io::Result<()> {
+    fs::read_dir(dir)?.try_for_each(|entry| remove(&entry?.path()))
 }
 
 fn sync_parent(path: &Path) -> Result<(), String> {
