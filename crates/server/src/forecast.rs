@@ -207,8 +207,8 @@ impl Forecaster {
     fn restore_warning(&self, bytes: u64, saved: u64, is_automatic: bool) -> Option<Warning> {
         let [restored, stored] =
             [bytes, bytes.saturating_sub(saved)].map(|it| it.next_multiple_of(self.segments.store));
-        // Writes need the reserve. Before them, an automatic restore needs a temporary store and a snapshot of it.
-        let needed = restored - stored + self.reserve_bytes.max(if is_automatic { restored + bytes } else { 0 });
+        // Writes need the reserve. Before them, an automatic restore keeps a snapshot beside the store.
+        let needed = restored - stored + self.reserve_bytes.max(if is_automatic { bytes } else { 0 });
         let is_short = saved > self.reserve_bytes / 4
             && needed > self.reserve_bytes
             && self.vfs.free_bytes(&self.dirs[1]).is_ok_and(|free| free < needed);

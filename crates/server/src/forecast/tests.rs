@@ -23,7 +23,7 @@ fn the_restore_warning_counts_whole_segments() {
     };
     assert_eq!([159, 160].map(|free| warns(free, 84, 35, false)), [true, false]);
     assert!(!warns(97, 54, 53, false), "the restored store fits in the same segment");
-    assert_eq!([117, 118].map(|free| warns(free, 54, 53, true)), [true, false]);
+    assert_eq!([183, 184].map(|free| warns(free, 120, 100, true)), [true, false]);
     assert!(!warns(100, 500, 0, true), "the store is not compressed");
 }
 
