@@ -14,6 +14,7 @@ use std::sync::Once;
 
 use cetera_check::history::{Outcome, WatchPayload};
 use cetera_node::limits;
+use cetera_node::standing::Patience;
 
 use crate::actors::PAUSE_US_MAX;
 use crate::client::Client;
@@ -205,8 +206,10 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
     // A NOSPACE alarm clears only after the compactor has freed space, and a second alarm may follow.
     let bound_us =
         bound_us + if plan.quota { 2 * (PAUSE_US_MAX + 2 * limits::NOSPACE_CLEAR_DELAY_MS * 1_000) } else { 0 };
-    // A starting member does not vote until it has read the archive, which takes many requests.
-    let bound_us = bound_us + world.core.backup.as_ref().map_or(0, |backup| backup.reading_us());
+    // A starting member does not vote until it has read the archive, which takes many requests. The store may
+    // still be down, in which case the member waits until its timeout.
+    let timeout_us = Patience::usual(options.election_ms, 1, true).archive_ms.unwrap_or(0) * 1_000;
+    let bound_us = bound_us + world.core.backup.as_ref().map_or(0, |backup| backup.reading_us() + timeout_us);
     // Exempt members that found corruption at startup, that await a repair (which peers provide only when it delays
     // nothing else), or that were being removed.
     let serves = |world: &World, (member, probe): (usize, usize)| {
@@ -383,9 +386,13 @@ fn catch_up(world: &mut World) -> Result<(), String> {
     let mut reached = None;
     // With tiny chunks, a long outage leaves more uploads than fit in the timeout.
     while !until(world, ARCHIVE_US, World::is_archived) {
-        let end = world.backup().last_catalog().and_then(|it| it.windows().last().map(|window| window.to.index));
+        // A base can be ahead of the log, whose progress then shows only in the head.
+        let end = world
+            .backup()
+            .last_catalog()
+            .map(|it| (it.windows().last().map(|window| window.to.index), it.head.map(|head| head.mark.index)));
         if end <= reached || world.core.now_us > RUN_US_MAX {
-            return Err(format!("the archive does not catch up, and ends at entry {end:?}"));
+            return Err(format!("the archive does not catch up; its last window and its head end at entries {end:?}"));
         }
         reached = end;
     }
