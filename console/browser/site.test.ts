@@ -26,9 +26,10 @@ test("every page fits a wide and a narrow window, and every link and image resol
   const page = await open(browser, url("index.html"), { viewport: NARROW });
   const [anchors, links, problems] = [new Set<string>(), new Map<string, string>(), [] as string[]];
   for (const name of names) {
-    await page.goto(url(name));
     for (const viewport of [NARROW, WIDE]) {
+      // Resizing a loaded page animates its layout, so resize first.
       await page.setViewportSize(viewport);
+      await page.goto(url(name));
       // Tables and code blocks scroll by themselves.
       const excess = await page.locator(".content").evaluate((it) => it.scrollWidth - it.clientWidth);
       if (excess > 0) problems.push(`${name} is ${excess} pixels too wide for ${viewport.width}`);
