@@ -53,7 +53,7 @@ pub(crate) struct Confirmations {
     /// This member has applied everything that was committed at this time.
     confirmed_ms: u64,
     probed_ms: u64,
-    /// Whether the member was behind at the last tick.
+    /// Whether the member was behind at the last check.
     pub(crate) was_behind: bool,
 }
 
@@ -83,6 +83,10 @@ impl Confirmations {
 
     pub(crate) fn is_behind(&self, now_ms: u64) -> bool {
         self.shared.staleness(None, now_ms).is_some()
+    }
+
+    pub(crate) fn has_probed_since(&self, since_ms: u64) -> bool {
+        self.probed_ms >= since_ms
     }
 
     /// Returns whether to start a confirmation on this tick. One is started on every tick while the member is behind.

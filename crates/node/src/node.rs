@@ -416,6 +416,7 @@ impl Node {
         // Any campaign has been processed, so transfers are settled against the current leader.
         let (leader, transferring) = (self.leader(), self.group.transferring_to());
         self.transfers.settle(leader, self.config.member_id, transferring, self.now_ms, &mut effects.replies);
+        self.regain_freshness(effects);
         // Confirm before responding: a sole voter gets its read index from this `advance`, within the same step.
         if self.confirm_reads() {
             self.advance(effects)?;

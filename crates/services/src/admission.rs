@@ -50,7 +50,7 @@ impl Admission {
         check_member(cx, method)?;
         let counted = self.clients.count(metadata.client_api_version.as_ref(), method.kind == Kind::Unary, &cx.node);
         counted.map_err(|_| Error::InvalidClientApiVersion)?;
-        if requires_leader(metadata) && cx.published.staleness(cx.node.now_ms()).is_some() {
+        if requires_leader(metadata) && lacks_leader(cx) {
             return Err(Error::NoLeader);
         }
         Ok(())
@@ -71,6 +71,14 @@ impl Admission {
         self.leaderless_polls += 1;
         if self.leaderless_polls < LEADERLESS_POLLS_MAX { Vec::new() } else { std::mem::take(&mut self.need_leader) }
     }
+}
+
+/// Returns whether this member is stale, and has had time to catch up with its leader. A client that has just seen the
+/// new leader in a status, or had a write acknowledged, must not be told that there is none.
+fn lacks_leader<N: NodeAccess>(cx: &Context<N>) -> bool {
+    let (published, now_ms) = (&cx.published, cx.node.now_ms());
+    let is_new_leader = published.leader != 0 && now_ms < published.leader_since_ms + cx.settings.election_ms;
+    published.staleness(now_ms).is_some() && !is_new_leader
 }
 
 /// Checks that this member can serve the method in its current state (G-9, G-10).

@@ -230,6 +230,32 @@ fn a_follower_that_hears_the_leader_but_cannot_reach_it_is_stale() {
 }
 
 #[test]
+fn members_are_current_as_soon_as_a_long_election_ends() {
+    let (mut cluster, _) = started(Cluster::new(3));
+    cluster.cut.extend([(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)]);
+    cluster.tick(seconds(8));
+    assert_eq!([0, 1, 2].map(|at| staleness(&cluster, at)), [Some(Stale::NoLeader); 3]);
+    cluster.cut.clear();
+    for _ in 0..seconds(10) {
+        if cluster.leader().is_none() {
+            cluster.tick(1);
+        }
+    }
+    assert_eq!([0, 1, 2].map(|at| staleness(&cluster, at)), [None; 3]);
+}
+
+#[test]
+fn a_sole_member_is_current_as_soon_as_a_slow_start_ends() {
+    let mut cluster = Cluster::new(1);
+    cluster.hosts[0].stalled = true;
+    cluster.tick(seconds(6));
+    assert!(staleness(&cluster, 0).is_some());
+    cluster.resume_disk(0);
+    assert_reads(&mut cluster, 0);
+    assert_eq!(staleness(&cluster, 0), None);
+}
+
+#[test]
 fn a_sole_member_serves_renewals_and_reads_while_its_disk_hangs() {
     let (mut cluster, only) = started(Cluster::new(1));
     cluster.grant(only, LEASE, TTL);

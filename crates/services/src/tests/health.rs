@@ -1,4 +1,4 @@
-//! Tests that the gRPC health service reports a stale member.
+//! Tests how the gRPC health service and requests that require a leader treat a stale member.
 
 use cetera_node::freshness::Freshness;
 use cetera_proto::health::health_check_response::ServingStatus::{self, NotServing, ServiceUnknown, Serving};
@@ -34,6 +34,21 @@ fn a_stale_member_is_not_serving() {
         assert_eq!(harness.statuses(check), [expected]);
         let list = HealthListResponse::decode(harness.frontend.take_messages(list).remove(0)).expect("a response");
         assert_eq!(list.statuses[""].status(), expected);
+    }
+}
+
+#[test]
+fn a_stale_member_has_one_election_timeout_to_catch_up_with_a_new_leader() {
+    let mut harness = Harness::new();
+    harness.set_stale(true);
+    let now_ms = harness.node.now_ms();
+    Arc::make_mut(&mut harness.node.0.borrow_mut().published).leader_since_ms = now_ms;
+    for (passed_ms, status) in [(999, None), (1, Some(Error::NoLeader.into()))] {
+        harness.node.0.borrow_mut().now_ms += passed_ms;
+        let metadata = CallMetadata { has_leader: Some("true".into()), ..Default::default() };
+        let watch = harness.frontend.open("/etcdserverpb.Watch/Watch", metadata);
+        harness.frontend.turn(&mut Vec::new());
+        assert_eq!(harness.frontend.response(watch).status, status);
     }
 }
 
