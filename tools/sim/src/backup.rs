@@ -65,6 +65,8 @@ pub(crate) struct Backup {
     pub(crate) lasting: Faults,
     /// When an outage begins that lasts until the cluster has passed its own checks.
     last_outage_us: u64,
+    /// The end of the store's latest faults.
+    pub(crate) faulty_until_us: u64,
     is_healed: bool,
     /// Whether listings are incomplete at the moment.
     omits_objects: bool,
@@ -108,6 +110,7 @@ impl Backup {
             log_bytes: rng.pick(&[0, 8 << 10, 1 << 30, 1 << 30]),
             delay_us: rng.pick(&[(100, 2_000), (1_000, 50_000), (1_000, 500_000)]),
             lasting,
+            faulty_until_us: 0,
             last_outage_us: if !plan.runbook && rng.chance(200) { rng.within(0, 50_000_000) } else { u64::MAX },
             is_healed: false,
             omits_objects: false,
@@ -169,6 +172,9 @@ impl Backup {
             _ => ("store-healthy", none),
         };
         self.store.set_faults(faults);
+        if name != "store-healthy" {
+            self.faulty_until_us = now_us + lasts_us;
+        }
         self.omits_objects = faults.unlisted_percent > 0;
         self.count(name, 1);
         (name, lasts_us)

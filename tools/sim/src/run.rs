@@ -206,10 +206,11 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
     // A NOSPACE alarm clears only after the compactor has freed space, and a second alarm may follow.
     let bound_us =
         bound_us + if plan.quota { 2 * (PAUSE_US_MAX + 2 * limits::NOSPACE_CLEAR_DELAY_MS * 1_000) } else { 0 };
-    // A starting member does not vote until it has read the archive, which takes many requests. The store may
-    // still be down, in which case the member waits until its timeout.
+    // A starting member does not vote until it has read the archive, which takes many requests.
+    let bound_us = bound_us + world.core.backup.as_ref().map_or(0, |backup| backup.reading_us());
+    // If the store has failed since the members were restarted, they may wait for it until their timeout.
     let timeout_us = Patience::usual(options.election_ms, 1, true).archive_ms.unwrap_or(0) * 1_000;
-    let bound_us = bound_us + world.core.backup.as_ref().map_or(0, |backup| backup.reading_us() + timeout_us);
+    let store_has_failed = |world: &World| world.core.backup.as_ref().is_some_and(|it| it.faulty_until_us > healed_us);
     // Exempt members that found corruption at startup, that await a repair (which peers provide only when it delays
     // nothing else), or that were being removed.
     let serves = |world: &World, (member, probe): (usize, usize)| {
@@ -218,7 +219,8 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
             || world.is_client_idle(probe)
             || !world.is_member(ids[member])
     };
-    let served = until(world, bound_us, |world| probes.iter().all(|probe| serves(world, *probe)));
+    let all_serve = |world: &mut World| probes.iter().all(|probe| serves(world, *probe));
+    let served = until(world, bound_us, all_serve) || store_has_failed(world) && until(world, timeout_us, all_serve);
     report.recovered_us = world.core.now_us - healed_us;
     // Leases do not expire while there is no leader.
     world.nemesis.ends_us = world.core.now_us;
