@@ -87,8 +87,11 @@ impl Reader<'_> {
     }
 }
 
+/// The end of an error about temporary files. A program without that flag removes it.
+pub const TEMP_DIR_ADVICE: &str = " or set --temp-dir";
+
 pub(super) fn scratch_error(error: impl Display) -> Error {
-    Error::other(format!("cannot use the temporary files: {error}; free some space or set --temp-dir"))
+    Error::other(format!("cannot use the temporary files: {error}; free some space{TEMP_DIR_ADVICE}"))
 }
 
 /// Describes an error, with the flag that fixes it if there is one.

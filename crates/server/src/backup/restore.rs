@@ -19,8 +19,6 @@ use super::Target;
 
 /// A longer wait for the archive's owner is left to the applicant's retries, so that it keeps surveying its peers.
 const SLEEP_MAX: Duration = Duration::from_secs(20);
-/// This part of an error names a flag that only `cetera backup` has.
-pub(super) const TEMP_DIR_ADVICE: &str = " or set --temp-dir";
 const IN_USE: &str = "a running cluster still writes to it; give each cluster its own --backup-url. If that cluster is \
                       gone and this one is meant to replace it, restart this member";
 
@@ -67,14 +65,7 @@ impl Target {
             log: start.log,
             observer: &Warnings,
         };
-        let created = restore::create_member(&reader, archive, dir, start).map_err(|error| match error {
-            Error::Store(_) => error.to_string(),
-            _ if error.to_string().contains("--key-file") => {
-                error.to_string().replace("--key-file", "--backup-key-file")
-            }
-            _ if error.to_string().ends_with(TEMP_DIR_ADVICE) => error.to_string().replace(TEMP_DIR_ADVICE, ""),
-            _ => format!("{error}; to choose another point, restore manually with `cetera backup restore`"),
-        })?;
+        let created = restore::create_member(&reader, archive, dir, start).map_err(explain)?;
         check_list(&created.members, &start.initial_members)?;
         std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
         self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?)?;
@@ -121,5 +112,31 @@ pub(super) struct Warnings;
 impl Observer for Warnings {
     fn warn(&self, warning: String) {
         log::warning!("the backup has a problem that does not prevent the restore", "warning" = warning);
+    }
+}
+
+/// Adds advice to the error of an automatic restore, unless it has its own.
+fn explain(error: Error) -> String {
+    let message = with_server_flags(&error, "--backup-key-file");
+    if matches!(error, Error::Store(_)) || message != error.to_string() {
+        return message;
+    }
+    format!("{message}; to choose another point, restore manually with `cetera backup restore`")
+}
+
+/// Adapts an error's advice, which names the flags of `cetera backup`. The server has no `--temp-dir`.
+pub(super) fn with_server_flags(error: &Error, key_flag: &str) -> String {
+    error.to_string().replace("--key-file", key_flag).replace(restore::TEMP_DIR_ADVICE, "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_names_only_the_servers_flags() {
+        assert_eq!(explain(Error::other(format!("free some space{}", restore::TEMP_DIR_ADVICE))), "free some space");
+        assert_eq!(explain(Error::other("set --key-file")), "set --backup-key-file");
+        assert!(explain(Error::corrupt("a", "it is empty")).ends_with("`cetera backup restore`"));
     }
 }

@@ -85,5 +85,5 @@ impl Seed {
 
 /// Adapts the advice in an error to the server's flags.
 fn explain(error: cetera_archive::Error) -> String {
-    error.to_string().replace("--key-file", "--restore-key-file").replace(super::restore::TEMP_DIR_ADVICE, "")
+    super::restore::with_server_flags(&error, "--restore-key-file")
 }
