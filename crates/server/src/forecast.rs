@@ -116,9 +116,8 @@ pub(crate) struct Forecaster {
     store: Trend,
     live: Trend,
     disks: [Trend; 2],
-    /// The space that the segments of both logs take, over time and when they were last counted.
+    /// The space that the segments of both logs take.
     allocation: Trend,
-    allocated: Option<i64>,
     /// [`Published::retained_log_bytes`] at the last sample.
     retained: u64,
     /// The store's compression ratio at the last sample.
@@ -152,7 +151,6 @@ impl Forecaster {
             live: Trend::default(),
             disks: Default::default(),
             allocation: Trend::default(),
-            allocated: None,
             retained: 0,
             ratio: 1.0,
             next_baseline: None,
@@ -232,8 +230,8 @@ impl Forecaster {
             self.disks = Default::default();
         }
         let spaces = self.dirs.each_ref().map(|dir| i64::try_from(self.vfs.free_bytes(dir).ok()?).ok());
-        let allocated = self.allocated.filter(|_| !is_growing).unwrap_or_else(|| self.count_allocated());
-        self.allocation.record(now, *self.allocated.insert(allocated));
+        let allocated = self.allocation.latest().filter(|_| !is_growing).unwrap_or_else(|| self.count_allocated());
+        self.allocation.record(now, allocated);
         let disks = spaces.into_iter().zip(&mut self.disks).filter_map(|(free, trend)| {
             let free = free?;
             let holds_log = spaces[0].is_some_and(|of_log| (of_log - free).abs() <= reserve);

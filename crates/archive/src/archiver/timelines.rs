@@ -112,6 +112,13 @@ fn refusal(store: &dyn Store, number: u32, timeline: Timeline, own_id: u64) -> R
     Ok(Failure { cause: FailureCause::Foreign, message })
 }
 
+/// A recent timeline, as read for a claim.
+struct Predecessor<'a> {
+    end: &'a End,
+    relation: Relation,
+    is_owner: bool,
+}
+
 /// What the archiver remembers between claims.
 #[derive(Default)]
 pub(super) struct Claims {
@@ -136,15 +143,18 @@ impl Archiver {
         }
         let read = |((number, timeline), _): &((u32, Timeline), _)| End::read(&*self.store, *number, timeline.clone());
         let ends = survey.recent.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-        let is_owner = |end: &End| succession::is_owner(&*self.store, end.number(), &end.timeline);
-        let owners = ends.iter().map(is_owner).collect::<Result<Vec<_>, _>>()?;
+        let mut recent = Vec::new();
+        for ((_, relation), end) in survey.recent.iter().zip(&ends) {
+            let is_owner = succession::is_owner(&*self.store, end.number(), &end.timeline)?;
+            recent.push(Predecessor { end, relation: *relation, is_owner });
+        }
         // The newest timeline may belong to another cluster, which says nothing about this one's own.
-        let related = survey.recent.iter().zip(&ends).find(|((_, relation), _)| *relation != Relation::Unrelated);
-        ends.first().into_iter().chain(related.map(|(_, end)| end)).try_for_each(|end| self.check_encryption(end))?;
+        let related = recent.iter().find(|it| it.relation != Relation::Unrelated);
+        ends.first().into_iter().chain(related.map(|it| it.end)).try_for_each(|end| self.check_encryption(end))?;
         let mut distant = if survey.recent.len() < RECENT_MAX { Vec::new() } else { self.contenders()? };
         distant.retain(|it| ends.iter().all(|end| end.timeline.id != it.timeline_id));
         let Some(state) = self.current_state().filter(|_| self.leads_in(term)) else { return Ok(None) };
-        let earlier = [self.compare(&state, survey, &ends, owners), distant].concat();
+        let earlier = [self.compare(&state, recent), distant].concat();
         let (published, index) = (self.source.published(), state.applied_index);
         let mut shared = self.shared();
         let mark = Mark { index, revision: state.view.revision(), time_ms: shared.clock.now_ms };
@@ -172,23 +182,23 @@ impl Archiver {
     }
 
     /// Describes the ends of the recent timelines, and whether they have writes that `state` may lack.
-    fn compare<'a>(&self, state: &StateExport, survey: &Survey, ends: &'a [End], owners: Vec<bool>) -> Vec<Earlier> {
+    fn compare<'a>(&self, state: &StateExport, recent: Vec<Predecessor<'a>>) -> Vec<Earlier> {
         // The last timeline that has a base and is not a guest stands for the earlier ones that it supersedes.
         let mut chosen: Option<Claim> = None;
-        let describe = |(((_, relation), end), is_owner): ((&(_, Relation), &'a End), bool)| {
+        let describe = |Predecessor { end, relation, is_owner }: Predecessor<'a>| {
             let claim = Claim { timeline: &end.timeline, head: end.head.as_ref(), is_owner };
             let is_given_up = chosen.is_some_and(|chosen| chosen.supersedes(&claim));
-            let (is_relevant, reach) = (*relation != Relation::Unrelated && !is_given_up, end.reach());
+            let (is_relevant, reach) = (relation != Relation::Unrelated && !is_given_up, end.reach());
             if is_relevant && claim.head.is_some_and(|head| head.base.is_some() && !head.guest) {
                 chosen = Some(claim);
             }
             // Forcing a new cluster appends membership changes to the last term, where the epochs cannot show them.
             let is_continued = || self.continues(state, end) && self.is_membership_change(reach.index) == Some(false);
             let is_ahead =
-                is_relevant && if *relation == Relation::Own { end.contradicts(state) } else { !is_continued() };
+                is_relevant && if relation == Relation::Own { end.contradicts(state) } else { !is_continued() };
             Earlier { timeline_id: end.timeline.id, end: reach, is_ahead }
         };
-        survey.recent.iter().zip(ends).zip(owners).map(describe).collect()
+        recent.into_iter().map(describe).collect()
     }
 
     /// Announces a timeline if this member has just created it, and tests whether the store could have prevented a

@@ -28,7 +28,7 @@ fn the_restore_warning_counts_whole_segments() {
 }
 
 #[test]
-fn the_keys_are_blamed_only_for_their_own_growth() {
+fn the_keys_are_not_blamed_for_a_small_share_of_the_growth() {
     for (written_per_second, ratio, new_file, is_store) in [
         (10, 1.0, "/data/other", false),
         (10, 1.0, "/data/member/wal/segment", true),

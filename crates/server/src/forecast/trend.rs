@@ -41,6 +41,10 @@ impl Trend {
         }
     }
 
+    pub(super) fn latest(&self) -> Option<i64> {
+        self.0.back().map(|(_, size, _)| *size)
+    }
+
     /// Returns the newest sample that is at least `age` old.
     fn before(&self, age: Duration) -> Option<(Duration, i64)> {
         let now = self.0.back()?.0;
