@@ -2,7 +2,7 @@
 //!
 //! A member is stale if it has had no leader for an election timeout, or has not confirmed for
 //! [`limits::STALE_ELECTIONS`] that it has applied everything that is committed. A follower confirms this with a read
-//! round, which covers its connections in both directions, its backlog and its apply.
+//! round or a write of its own. Either covers its connections in both directions, its backlog and its apply.
 //!
 //! Readers compare a deadline with their own clock, so a member whose node is blocked becomes stale too.
 
@@ -83,6 +83,11 @@ impl Confirmations {
 
     pub(crate) fn is_behind(&self, now_ms: u64) -> bool {
         self.shared.staleness(None, now_ms).is_some()
+    }
+
+    /// Returns whether the member is behind or nearly so, and must not wait for its next regular confirmation.
+    pub(crate) fn is_urgent(&self, now_ms: u64) -> bool {
+        self.is_behind(now_ms + self.shared.election_ms)
     }
 
     pub(crate) fn has_probed_since(&self, since_ms: u64) -> bool {

@@ -206,6 +206,11 @@ impl Proposals {
         self.waiters.contains(id)
     }
 
+    /// Returns when an awaited request was proposed.
+    pub(crate) fn sent_ms(&self, id: u64) -> Option<u64> {
+        self.waiters.get(id).map(|waiter| waiter.sent.at_ms)
+    }
+
     /// Takes the waiter of a membership change, or of a request that is not a client's write.
     pub(crate) fn take_waiter(&mut self, id: u64) -> Option<Ticket> {
         self.waiters.take(id).map(|waiter| self.release(waiter))

@@ -92,6 +92,12 @@ impl Node {
                     self.compaction.hashing();
                     effects.jobs.push(Job::CompactionHash(Box::new(hash)));
                 }
+                // A write follows everything that was committed before it was proposed.
+                if self.confirmations.is_urgent(self.now_ms)
+                    && let Some(sent_ms) = self.proposals.sent_ms(outcome.request_id)
+                {
+                    self.confirmations.confirm(sent_ms);
+                }
                 if self.leases.revocation_applied(outcome.request_id) {
                     effects.tally.expired += 1;
                 } else if let Some(ticket) = self.proposals.applied(outcome.request_id, entry.data.len()) {

@@ -24,7 +24,7 @@ impl Node {
     /// Confirms freshness between ticks if a long election has left this member stale, or nearly so. It is then current
     /// by the time it serves its first read.
     pub(super) fn regain_freshness(&mut self, effects: &mut Effects) {
-        if self.confirmations.is_behind(self.now_ms + self.config.election_ms)
+        if self.confirmations.is_urgent(self.now_ms)
             && (self.leads() || !self.confirmations.has_probed_since(self.leader_since_ms))
         {
             self.check_freshness(false, effects);

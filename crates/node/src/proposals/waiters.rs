@@ -85,6 +85,10 @@ impl Waiters {
         self.deadlines.drain(..).filter_map(|deadline| self.waiting.remove(&deadline.id)).collect()
     }
 
+    pub(super) fn get(&self, id: u64) -> Option<&Waiter> {
+        self.waiting.get(&id)
+    }
+
     pub(super) fn contains(&self, id: u64) -> bool {
         self.waiting.contains_key(&id)
     }

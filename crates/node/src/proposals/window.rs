@@ -34,7 +34,7 @@ pub(super) struct Window {
 /// The window's record of a write in flight.
 #[derive(Copy, Clone, Debug)]
 pub(super) struct Sent {
-    at_ms: u64,
+    pub(super) at_ms: u64,
     /// [`Window::sent`] after this write.
     total: u64,
     /// 0 unless it is a bulk write.

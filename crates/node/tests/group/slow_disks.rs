@@ -230,6 +230,18 @@ fn a_follower_that_hears_the_leader_but_cannot_reach_it_is_stale() {
 }
 
 #[test]
+fn a_follower_that_acknowledges_a_write_is_current_although_its_read_round_was_lost() {
+    let (mut cluster, leader) = started(Cluster::new(3));
+    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.cut.extend([(follower, leader), (follower, other)]);
+    cluster.tick(seconds(6));
+    cluster.cut.clear();
+    assert_eq!(staleness(&cluster, follower), Some(Stale::Behind));
+    assert_writes(&mut cluster, follower, "value");
+    assert_eq!(staleness(&cluster, follower), None);
+}
+
+#[test]
 fn members_are_current_as_soon_as_a_long_election_ends() {
     let (mut cluster, _) = started(Cluster::new(3));
     cluster.cut.extend([(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)]);
