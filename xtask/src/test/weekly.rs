@@ -134,6 +134,7 @@ fn file_systems() -> Result {
             let run = ["--file-system", name, "--members", members, "--faults", faults, "--seconds=40", "--round=20"];
             shell::tool("chaos", &run)?;
         }
+        shell::run(script("tests/full-disk").args([&binary("cetera"), name]))?;
     }
     Ok(())
 }
