@@ -203,7 +203,7 @@ impl Proposals {
     }
 
     pub(crate) fn is_awaited(&self, id: u64) -> bool {
-        self.waiters.contains(id)
+        self.waiters.get(id).is_some()
     }
 
     /// Returns when an awaited request was proposed.

@@ -89,10 +89,6 @@ impl Waiters {
         self.waiting.get(&id)
     }
 
-    pub(super) fn contains(&self, id: u64) -> bool {
-        self.waiting.contains_key(&id)
-    }
-
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
