@@ -3,9 +3,7 @@
 //!
 //! The modules check the rest of what `docs/reference/stability.md` promises.
 
-#[path = "released/interfaces.rs"]
 mod interfaces;
-#[path = "released/programs.rs"]
 mod programs;
 
 use std::fs::File;

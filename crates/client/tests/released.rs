@@ -3,9 +3,7 @@
 
 #![allow(dead_code, clippy::too_many_lines)]
 
-#[path = "released/api_15e4bcb.rs"]
 mod api_15e4bcb;
-#[path = "released/messages.rs"]
 mod messages;
 
 use cetera_client::concurrency::{Election, Mutex, RecipeError, Session};

@@ -1,6 +1,5 @@
 //! Runs the commands against real etcd and, where it applies, against Cetera.
 
-#[path = "real_etcd/transfer.rs"]
 mod transfer;
 
 use cetera_testbed::etcd::{Etcd, etcd_launch, etcdutl};

@@ -1,6 +1,5 @@
 //! Tests the behavior that scripts rely on: exit codes, piped input and closed pipes.
 
-#[path = "scripts/prompt.rs"]
 mod prompt;
 
 use std::io::Write as _;

@@ -15,7 +15,10 @@ fn is_guest() -> bool {
 /// Runs this test's other half.
 fn guest(test: &str, log: Option<&str>) -> Output {
     let mut command = Command::new(std::env::current_exe().expect("a path"));
-    command.args(["--exact", test, "--nocapture", "--quiet"]).env(GUEST, "1").env_remove("CETERA_TESTING_LOG");
+    command
+        .args(["--exact", &format!("guest::{test}"), "--nocapture", "--quiet"])
+        .env(GUEST, "1")
+        .env_remove("CETERA_TESTING_LOG");
     command.envs(log.map(|level| ("CETERA_TESTING_LOG", level)));
     let output = command.output().expect("it runs");
     assert!(output.status.success(), "{output:?}");

@@ -1,12 +1,11 @@
 //! Certificates as people make them, judged as etcd judges them: `certificates/verdicts.txt` says how, and a test in
 //! `conformance/go` shows that etcd's own package agrees.
 
-mod common;
-
 use std::path::Path;
 
 use cetera_tls::{Settings, Tls};
-use common::{certificate, load, shake_hands};
+
+use crate::common::{certificate, load, shake_hands, silent};
 
 /// The authority that a certificate needs.
 fn authority_of(name: &str) -> String {
@@ -30,7 +29,7 @@ async fn certificates_are_judged_as_in_the_table() {
             |verdict: &str| if fields.contains(&"stricter") { "refused".to_owned() } else { verdict.to_owned() };
         let asks = Settings { ca: authority_of(name), ..shown("usual") };
         let verdict = |good: bool| if good { "good" } else { "refused" };
-        let (as_caller, as_server) = match Tls::load(shown(name), common::silent()) {
+        let (as_caller, as_server) = match Tls::load(shown(name), silent()) {
             // It cannot even be shown.
             Err(error) => (Err(error.clone()), Err(error)),
             Ok(own) => {

@@ -1,12 +1,11 @@
 //! Who gets in, who does not and why, and files that change.
 
-mod common;
-
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cetera_tls::{Generated, Notice, Port, Settings, Tls};
-use common::{certificate, listening, load, shake_hands, silent};
+
+use crate::common::{certificate, listening, load, shake_hands, silent};
 
 fn usual() -> Settings {
     Settings { cert: certificate("usual"), key: certificate("usual"), ca: certificate("ca"), ..Settings::default() }

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::fixture::Implementation::Cetera;
-use crate::fixture::{Cluster, Member, eventually};
+use crate::backup::fixture::Implementation::Cetera;
+use crate::backup::fixture::{Cluster, Member, eventually};
 
 /// Makes elections and uploads quick, but leaves room for a loaded machine.
 pub(crate) const FAST: [&str; 5] = [

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::archive::{Archive, FAST, await_archived, await_metric, metric, start};
-use crate::fixture::Implementation::Cetera;
-use crate::fixture::{Cluster, Member};
-use crate::history::{Snapshot, assert_same, read_keys};
-use crate::load::{Load, PASSWORD, may_expire, scale};
-use crate::recovery::{restore_cluster, windows};
+use crate::backup::archive::{Archive, FAST, await_archived, await_metric, metric, start};
+use crate::backup::fixture::Implementation::Cetera;
+use crate::backup::fixture::{Cluster, Member};
+use crate::backup::history::{Snapshot, assert_same, read_keys};
+use crate::backup::load::{Load, PASSWORD, may_expire, scale};
+use crate::backup::recovery::{restore_cluster, windows};
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]

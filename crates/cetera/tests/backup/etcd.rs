@@ -2,11 +2,11 @@
 
 use cetera_proto::etcdserverpb as pb;
 
-use crate::archive::{Archive, FAST, await_archived};
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Client, Cluster, cetera, etcdutl};
-use crate::history::{Keys, Snapshot, assert_same, read_keys};
-use crate::recovery::{member_flags, windows};
+use crate::backup::archive::{Archive, FAST, await_archived};
+use crate::backup::fixture::Implementation::{Cetera, Etcd};
+use crate::backup::fixture::{Client, Cluster, cetera, etcdutl};
+use crate::backup::history::{Keys, Snapshot, assert_same, read_keys};
+use crate::backup::recovery::{member_flags, windows};
 
 const FLAGS: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
 

@@ -8,13 +8,13 @@ use cetera_proto::etcdserverpb as pb;
 use cetera_rng::Rng;
 use cetera_testbed::seaweedfs::SeaweedFs;
 
-use crate::archive::{Archive, FAST, await_archived, await_metric, start};
-use crate::fixture::Implementation::Cetera;
-use crate::fixture::{Cluster, until};
-use crate::history::{Snapshot, assert_same, read_keys};
-use crate::load::{Load, PASSWORD, scale};
-use crate::recovery::{restore_cluster, windows};
-use crate::store_faults::{Directory, Outages, Proxy};
+use crate::backup::archive::{Archive, FAST, await_archived, await_metric, start};
+use crate::backup::fixture::Implementation::Cetera;
+use crate::backup::fixture::{Cluster, until};
+use crate::backup::history::{Snapshot, assert_same, read_keys};
+use crate::backup::load::{Load, PASSWORD, scale};
+use crate::backup::recovery::{restore_cluster, windows};
+use crate::backup::store_faults::{Directory, Outages, Proxy};
 
 /// Makes members release their log often, so that an outage depends on what they retain for the archive.
 const SMALL_FILES: [(&str, &str); 2] =

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::archive::{Archive, FAST, await_archived, start};
-use crate::fixture::Implementation::Cetera;
-use crate::fixture::{Cluster, cetera};
+use crate::backup::archive::{Archive, FAST, await_archived, start};
+use crate::backup::fixture::Implementation::Cetera;
+use crate::backup::fixture::{Cluster, cetera};
 
 const SECRET: &str = "hunter2";
 const AGE_KEY: &str = "AGE-SECRET-KEY-1HUNTER2HUNTER2";

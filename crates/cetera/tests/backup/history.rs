@@ -12,7 +12,7 @@ use cetera_testbed::calls::Transport as _;
 use cetera_testbed::grpc::GrpcTransport;
 use prost::Message as _;
 
-use crate::fixture::{Client, until};
+use crate::backup::fixture::{Client, until};
 
 /// The live keys at one revision.
 pub(crate) type Keys = BTreeMap<Bytes, KeyValue>;

@@ -12,8 +12,8 @@ use cetera_proto::mvccpb::KeyValue;
 use cetera_rng::Rng;
 use cetera_testbed::calls::Status;
 
-use crate::fixture::{Client, Cluster, until};
-use crate::history::History;
+use crate::backup::fixture::{Client, Cluster, until};
+use crate::backup::history::History;
 
 pub(crate) const PASSWORD: &str = "secret";
 /// A user whose permissions keep changing, so that a replay has to deny the same writes as the cluster did.

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use crate::archive::{Archive, FAST, await_archived, await_metric};
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Cluster, Member, cetera};
-use crate::history::{Snapshot, assert_same, read_keys};
+use crate::backup::archive::{Archive, FAST, await_archived, await_metric};
+use crate::backup::fixture::Implementation::{Cetera, Etcd};
+use crate::backup::fixture::{Cluster, Member, cetera};
+use crate::backup::history::{Snapshot, assert_same, read_keys};
 
 #[test]
 #[ignore = "needs REAL_ETCD"]

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::archive::{Archive, FAST, await_archived, await_metric, metric, start};
-use crate::fixture::Implementation::Cetera;
-use crate::fixture::{Cluster, Member, until};
+use crate::backup::archive::{Archive, FAST, await_archived, await_metric, metric, start};
+use crate::backup::fixture::Implementation::Cetera;
+use crate::backup::fixture::{Cluster, Member, until};
 
 const UNAVAILABLE: &str = r#"failing{cause="unavailable"}"#;
 

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::archive::Archive;
-use crate::fixture::{Cluster, Member, cetera};
+use crate::backup::archive::Archive;
+use crate::backup::fixture::{Cluster, Member, cetera};
 
 /// Returns the first and last revision of each window that `backup list` shows for a timeline.
 #[track_caller]

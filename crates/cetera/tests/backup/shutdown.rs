@@ -2,8 +2,8 @@
 
 use std::net::TcpListener;
 
-use crate::archive::{Archive, FAST, await_metric};
-use crate::fixture::{Cluster, Member};
+use crate::backup::archive::{Archive, FAST, await_metric};
+use crate::backup::fixture::{Cluster, Member};
 
 /// Starts a cluster that archives its first base and then nothing until it stops. Returns it after one more write, and
 /// that write's revision.

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 
-use crate::archive::Archive;
+use crate::backup::archive::Archive;
 
 pub(crate) trait Outages {
     /// Runs `work` while the store is unavailable.

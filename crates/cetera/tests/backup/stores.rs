@@ -2,7 +2,7 @@
 
 use cetera_testbed::s3::{Behavior, Conditions, NOT_IMPLEMENTED, R2_LOCK, S3Double};
 
-use crate::archive::{Archive, FAST, await_archived};
+use crate::backup::archive::{Archive, FAST, await_archived};
 
 fn bucket(behavior: Behavior) -> (S3Double, Archive) {
     let server = S3Double::start(behavior).unwrap();

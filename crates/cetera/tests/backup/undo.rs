@@ -2,9 +2,9 @@
 
 use cetera_proto::etcdserverpb as pb;
 
-use crate::archive::{Archive, FAST, await_archived};
-use crate::fixture::cetera;
-use crate::history::{Keys, read_keys};
+use crate::backup::archive::{Archive, FAST, await_archived};
+use crate::backup::fixture::cetera;
+use crate::backup::history::{Keys, read_keys};
 
 const LEASE: i64 = 7;
 

@@ -17,8 +17,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, Kind, Outcome};
-use crate::common::{Gate, until};
+use crate::clients::cluster::{Cluster, Kind, Outcome};
+use crate::clients::common::{Gate, until};
 
 const JOBS: [(&str, u64); 3] = [("a", 1), ("b", 1), ("c", 2)];
 

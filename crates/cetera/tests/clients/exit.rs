@@ -11,8 +11,8 @@ use cetera_testbed::process::Guarded;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome, count, poll_once};
-use crate::common::until;
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count, poll_once};
+use crate::clients::common::until;
 
 on_both_servers!(exiting_releases_keys_and_never_hangs);
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cetera_etcd::Client;
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome};
-use crate::common::until;
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome};
+use crate::clients::common::until;
 
 on_both_servers!(the_maximum_timeout_means_no_limit, reads_and_watches_leave_a_paused_member);
 

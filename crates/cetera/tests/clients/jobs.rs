@@ -10,8 +10,8 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome, canceling, count, poll_once};
-use crate::common::{Gate, until};
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, canceling, count, poll_once};
+use crate::clients::common::{Gate, until};
 
 on_both_servers!(
     a_job_costs_a_few_writes_however_many_workers_wait,
@@ -370,7 +370,7 @@ async fn a_worker_keeps_its_claim_through_a_long_outage(kind: Kind) -> Outcome {
 
 #[test]
 fn a_full_dead_letter_queue_does_not_delay_other_jobs() {
-    crate::cluster::run(async {
+    crate::clients::cluster::run(async {
         let (cluster, client) = Cluster::start(Kind::Cetera, 1).await?;
         let mut limit = std::process::Command::new(env!("CARGO_BIN_EXE_cetera"));
         limit.args(["limit", "set", "--prefix=jobs/dead/", "--keys=1", "--endpoints", &cluster.endpoints[0]]);
@@ -390,7 +390,7 @@ fn a_full_dead_letter_queue_does_not_delay_other_jobs() {
 /// The client recognizes a rate limit by the server's message.
 #[test]
 fn an_acknowledgment_waits_for_a_rate_limit() {
-    crate::cluster::run(async {
+    crate::clients::cluster::run(async {
         let (cluster, client) = Cluster::start(Kind::Cetera, 1).await?;
         let queue = client.work_queue("jobs");
         queue.enqueue("item").await?;

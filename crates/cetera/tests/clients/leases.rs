@@ -9,8 +9,8 @@ use cetera_etcd::concurrency::{Mutex, Session};
 use cetera_etcd::{Client, Error, FailedAttempt, Lease, LeaseLost, Permission};
 use tokio::runtime::Builder;
 
-use crate::cluster::{Cluster, Kind, Outcome, count};
-use crate::common::{Gate, until};
+use crate::clients::cluster::{Cluster, Kind, Outcome, count};
+use crate::clients::common::{Gate, until};
 
 on_both_servers!(
     a_blocked_runtime_keeps_its_lock,

@@ -7,8 +7,8 @@ use cetera_etcd::concurrency::{DoubleBarrier, RwLock};
 use cetera_etcd::{Client, Error, LeaseLost};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome, count};
-use crate::common::{Gate, until};
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
+use crate::clients::common::{Gate, until};
 
 on_both_servers!(
     every_guard_notices_a_deleted_key,

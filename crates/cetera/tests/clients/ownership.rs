@@ -5,8 +5,8 @@ use std::time::Duration;
 use cetera_etcd::concurrency::{DoubleBarrier, Election, Mutex, RwLock, Session};
 use cetera_etcd::{Client, Error, LeaseLost};
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome, count};
-use crate::common::until;
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
+use crate::clients::common::until;
 
 on_both_servers!(
     a_restore_releases_the_keys_whose_owners_have_moved_on,

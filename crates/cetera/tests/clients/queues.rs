@@ -5,8 +5,8 @@ use std::time::Duration;
 use cetera_etcd::concurrency::{PriorityQueue, Queue};
 use cetera_etcd::{Client, Error, Put};
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome, count};
-use crate::common::Gate;
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
+use crate::clients::common::Gate;
 
 on_both_servers!(
     nested_queues_are_independent,

@@ -2,8 +2,8 @@
 
 use cetera_etcd::{Change, Client, Error};
 
-use crate::cluster::{Cluster, Kind, Outcome};
-use crate::common::{Gate, until};
+use crate::clients::cluster::{Cluster, Kind, Outcome};
+use crate::clients::common::{Gate, until};
 
 on_both_servers!(
     caches_reload_and_watches_fail_after_a_restore,

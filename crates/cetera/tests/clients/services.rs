@@ -7,8 +7,8 @@ use cetera_etcd::{Client, Instance};
 use tonic::client::GrpcService;
 use tonic::transport::Channel;
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome, count};
-use crate::common::{Gate, until};
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
+use crate::clients::common::{Gate, until};
 
 on_both_servers!(
     a_registration_survives_an_outage_and_logs_it,

@@ -8,8 +8,8 @@ use cetera_etcd::raw::proto::etcdserverpb::SnapshotRequest;
 use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::{Bytes, Change, Client, Put};
 
-use crate::cluster::{Cluster, Kind, Outcome, canceling, count, poll_once};
-use crate::common::until;
+use crate::clients::cluster::{Cluster, Kind, Outcome, canceling, count, poll_once};
+use crate::clients::common::until;
 
 on_both_servers!(
     streams_make_progress_although_next_is_always_canceled,

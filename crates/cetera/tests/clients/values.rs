@@ -5,8 +5,8 @@ use std::time::Duration;
 use cetera_etcd::{Error, JsonEvent};
 use tokio::task::JoinSet;
 
-use crate::cluster::{Cluster, HOUR, Kind, Outcome, count};
-use crate::common::until;
+use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
+use crate::clients::common::until;
 
 on_both_servers!(
     typed_values_round_trip,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cetera_etcd::{Change, Delete, Error, Put};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, Kind, Outcome};
+use crate::clients::cluster::{Cluster, Kind, Outcome};
 
 on_both_servers!(
     a_proxy_does_not_mix_up_watches_or_block_a_cache,

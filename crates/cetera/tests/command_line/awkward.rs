@@ -16,7 +16,7 @@ use cetera_testbed::wait::until;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::store::Store;
+use crate::command_line::store::Store;
 
 /// The scripts for each command, in the order in which they run.
 ///

@@ -3,8 +3,8 @@
 use cetera_testbed::wait::eventually;
 use rustix::process::Signal;
 
-use crate::store::Store;
-use crate::terminal::Terminal;
+use crate::command_line::store::Store;
+use crate::command_line::terminal::Terminal;
 
 with_both_servers!(keys_are_completed_quietly, bash_completes_keys);
 
@@ -45,7 +45,7 @@ fn bash_completes_keys(store: &Store) {
 fn zsh_completes_keys() {
     let setup =
         "autoload compinit; compinit -uD; source <(cetera completion zsh; etcdctl completion zsh); PS1=ready$((1))";
-    complete_in(&Store::start(crate::CETERA.as_ref()), "zsh -f", setup);
+    complete_in(&Store::start(crate::command_line::CETERA.as_ref()), "zsh -f", setup);
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn zsh_completes_keys() {
 fn fish_completes_keys() {
     let setup =
         "cetera completion fish | source; etcdctl completion fish | source; function fish_prompt; echo ready''1; end";
-    complete_in(&Store::start(crate::CETERA.as_ref()), "fish --no-config", setup);
+    complete_in(&Store::start(crate::command_line::CETERA.as_ref()), "fish --no-config", setup);
 }
 
 fn complete_in(store: &Store, shell: &str, setup: &str) {

@@ -1,6 +1,6 @@
 //! Tests ignored and oversized input.
 
-use crate::store::Store;
+use crate::command_line::store::Store;
 
 with_both_servers!(ignored_input_causes_a_warning, oversized_input_is_refused);
 

@@ -1,7 +1,7 @@
 //! Tests locks, watches and leases as shell scripts use them.
 
-use crate::store::Store;
-use crate::terminal::Terminal;
+use crate::command_line::store::Store;
+use crate::command_line::terminal::Terminal;
 
 with_both_servers!(
     commands_read_input_only_on_request,
@@ -38,7 +38,7 @@ fn check(store: &Store, script: &str) {
 }
 
 fn start() -> Store {
-    Store::start(crate::CETERA.as_ref())
+    Store::start(crate::command_line::CETERA.as_ref())
 }
 
 fn commands_read_input_only_on_request(store: &Store) {

@@ -5,15 +5,15 @@ use std::path::Path;
 use cetera_testbed::etcd::etcd_program;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::store::Store;
-use crate::terminal::Terminal;
+use crate::command_line::store::Store;
+use crate::command_line::terminal::Terminal;
 
 const DEV: &str = "exec cetera dev --members 1 --port 0";
 const PROMPT: &str = "\n> ";
 
 #[test]
 fn the_prompt_works_with_cetera() {
-    use_prompt(crate::CETERA.as_ref());
+    use_prompt(crate::command_line::CETERA.as_ref());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::store::Store;
+use crate::command_line::store::Store;
 
 with_both_servers!(
     ls_lists_folders,
@@ -14,7 +14,7 @@ with_both_servers!(
 
 #[test]
 fn du_quotes_names_and_reads_every_page() {
-    let store = Store::start(crate::CETERA.as_ref());
+    let store = Store::start(crate::command_line::CETERA.as_ref());
     store.put_keys(r"'a/\x1b[2J\n\u009b\u202e/k' b/{10..21}$(printf %0100000d 0)/k");
     for format in ["simple", "table"] {
         let out = store.ok(&format!("cetera du a/ -w {format}"));
@@ -26,7 +26,7 @@ fn du_quotes_names_and_reads_every_page() {
 
 #[test]
 fn a_tree_shows_the_rest_of_a_deep_key_as_one_name() {
-    let (store, key) = (Store::start(crate::CETERA.as_ref()), "b/".repeat(100) + "k");
+    let (store, key) = (Store::start(crate::command_line::CETERA.as_ref()), "b/".repeat(100) + "k");
     store.put_keys(&key);
     let tree = store.ok("cetera ls --tree");
     assert_eq!((tree.lines().count(), tree.replace([' ', '\n'], "")), (64 + 1, key));

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use cetera_testbed::process::{Server, free_address};
 
-use crate::store::Store;
+use crate::command_line::store::Store;
 
 /// Scripts have the halves in `$A` and `$B`, so that they can put punctuation between them.
 const HALVES: [&str; 2] = ["hunter2", "swordfish"];
@@ -92,7 +92,7 @@ fn a_member_does_not_log_the_passwords_in_its_urls() {
 /// T-7.
 #[test]
 fn the_user_flag_is_the_whole_name_if_the_password_variable_is_set() {
-    let store = Store::start(crate::CETERA.as_ref());
+    let store = Store::start(crate::command_line::CETERA.as_ref());
     store.ok("cetera user add a:b --new-user-password=other; cetera user grant-role a:b root");
     store.restrict();
     store.ok("export ETCDCTL_PASSWORD=other; cetera get k --user=a:b; etcdctl get k --user=a:b");
@@ -100,7 +100,7 @@ fn the_user_flag_is_the_whole_name_if_the_password_variable_is_set() {
 
 #[test]
 fn files_with_data_are_private() {
-    let (store, dir) = (Store::start(crate::CETERA.as_ref()), tempfile::tempdir().expect("a directory"));
+    let (store, dir) = (Store::start(crate::command_line::CETERA.as_ref()), tempfile::tempdir().expect("a directory"));
     store.ok(&format!(
         "cd '{}'; umask 0; touch saved.part; cetera snapshot save saved; cetera export '' --output exported
          cetera util snapshot restore saved --data-dir restored; cetera util snapshot salvage restored salvaged",

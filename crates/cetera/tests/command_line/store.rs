@@ -17,7 +17,7 @@ impl Store {
     pub(crate) fn without_server() -> Store {
         let dir = tempfile::tempdir().expect("a directory");
         for name in ["cetera", "etcdctl", "etcdutl", "etcd"] {
-            std::os::unix::fs::symlink(crate::CETERA, dir.path().join(name)).expect("a link");
+            std::os::unix::fs::symlink(crate::command_line::CETERA, dir.path().join(name)).expect("a link");
         }
         Store { endpoint: free_address(), server: None, program: PathBuf::new(), dir }
     }

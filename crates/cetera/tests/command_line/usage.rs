@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::store::Store;
+use crate::command_line::store::Store;
 
 #[test]
 fn help_and_version_are_commands() {
@@ -65,7 +65,7 @@ fn etcds_names_keep_etcds_errors() {
 
 #[test]
 fn global_flags_may_precede_the_command() {
-    let store = Store::start(crate::CETERA.as_ref());
+    let store = Store::start(crate::command_line::CETERA.as_ref());
     // Asking for help never runs the command.
     store.ok("cetera --command-timeout 60s put k v; cetera help put -- k");
     assert_eq!(store.ok("cetera --hex get k"), "\\x6b\n\\x76\n");

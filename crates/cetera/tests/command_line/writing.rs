@@ -1,6 +1,6 @@
 //! Tests `edit`, `put --ttl` and `del --dry-run`.
 
-use crate::store::Store;
+use crate::command_line::store::Store;
 
 with_both_servers!(
     edit_changes_only_the_value,

@@ -154,7 +154,7 @@ fn a_stopped_member_is_salvaged_and_restored() {
     member.ctl("user add reader:secret");
     let lease = member.ctl("lease grant 600").split(' ').nth(1).expect("an ID").to_owned();
     member.ctl(&format!("put b leased --lease={lease}"));
-    crate::site::await_record(&site.path("data"), "leased");
+    crate::exits::site::await_record(&site.path("data"), "leased");
     assert!(site.sh("! $CETERA util snapshot salvage data saved.db").contains("stop it first"));
     drop(member);
 

@@ -4,8 +4,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use crate::member::{Member, Place, ctl, until};
-use crate::{cluster, id_of, three};
+use crate::group::member::{Member, Place, ctl, until};
+use crate::group::{cluster, id_of, three};
 
 const FAST: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
 

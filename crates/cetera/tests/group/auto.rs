@@ -18,8 +18,8 @@ use std::process::Command;
 
 use cetera_testbed::wait::eventually;
 
-use crate::cluster;
-use crate::member::{CETERA, Member, Place, until};
+use crate::group::cluster;
+use crate::group::member::{CETERA, Member, Place, until};
 
 const FLAGS: [&str; 4] =
     ["--initial-cluster-state=auto", "--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];

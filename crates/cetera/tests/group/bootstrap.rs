@@ -2,8 +2,8 @@
 
 use std::net::TcpListener;
 
-use crate::member::{Member, Place, ctl, until};
-use crate::{cluster, three};
+use crate::group::member::{Member, Place, ctl, until};
+use crate::group::{cluster, three};
 
 const WAITS: &str = "not bootstrapping an empty cluster";
 const ISOLATED: &str = "has no quorum within its cluster history";

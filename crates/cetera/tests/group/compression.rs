@@ -8,8 +8,8 @@ use cetera_testbed::process::SIGTERM;
 use cetera_testbed::shell::run;
 use cetera_testbed::wait::eventually;
 
-use crate::member::{CETERA, Member, Place, page, until};
-use crate::{cluster, three};
+use crate::group::member::{CETERA, Member, Place, page, until};
+use crate::group::{cluster, three};
 
 const ON: &str = "--compression=on";
 const STARTED: &str = "started compression";

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::member::{CETERA, Member, Place, ctl, until};
-use crate::{cluster, id_of, three};
+use crate::group::member::{CETERA, Member, Place, ctl, until};
+use crate::group::{cluster, id_of, three};
 
 const CONFLICT: &str = "belongs to a different cluster history";
 const ISOLATED: &str = "has no quorum within its cluster history";

@@ -2,8 +2,8 @@
 
 use cetera_state::id::member_id;
 
-use crate::cluster;
-use crate::member::{Member, Place, ctl};
+use crate::group::cluster;
+use crate::group::member::{Member, Place, ctl};
 
 /// ID-5, L-1. etcd would give these members the same ID prefix, followed by nearly the same start time.
 #[test]

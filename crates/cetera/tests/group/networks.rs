@@ -5,8 +5,8 @@ use std::process::Command;
 use cetera_bench::sites::network::Network;
 use cetera_testbed::wait::eventually;
 
-use crate::member::{CETERA, Member, Place, ctl, until};
-use crate::three;
+use crate::group::member::{CETERA, Member, Place, ctl, until};
+use crate::group::three;
 
 /// Three members, of which the first leads.
 struct Sites {

@@ -7,8 +7,8 @@ use cetera_testbed::shell::run;
 use cetera_testbed::wait::eventually;
 use serde_json::Value;
 
-use crate::member::{CETERA, Member, Place, ctl, page, until};
-use crate::{cluster, three};
+use crate::group::member::{CETERA, Member, Place, ctl, page, until};
+use crate::group::{cluster, three};
 
 const ROOT: &str = "--user=root:root";
 

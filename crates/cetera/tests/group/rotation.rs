@@ -16,8 +16,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::member::{Member, Place};
-use crate::{cluster, three};
+use crate::group::member::{Member, Place};
+use crate::group::{cluster, three};
 
 /// Requests that are answered between two steps at least.
 const REQUESTS: u64 = 100;

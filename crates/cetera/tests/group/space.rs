@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use crate::member::{ctl, until};
-use crate::{cluster, three};
+use crate::group::member::{ctl, until};
+use crate::group::{cluster, three};
 
 const FULL: &str = "database space exceeded";
 const QUOTA: &str = "--quota-backend-bytes=1000000";

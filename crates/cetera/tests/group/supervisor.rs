@@ -7,8 +7,8 @@ use std::time::Instant;
 use cetera_testbed::process::{SIGTERM, SIGUSR1, notify_socket};
 use cetera_testbed::wait::TIMEOUT;
 
-use crate::member::{Place, ctl};
-use crate::{cluster, three};
+use crate::group::member::{Place, ctl};
+use crate::group::{cluster, three};
 
 /// Returns the messages that arrive until one contains `wanted`.
 fn receive_until(manager: &UnixDatagram, wanted: &str) -> String {

@@ -5,8 +5,8 @@ use std::path::Path;
 use cetera_testbed::wait::eventually;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
-use crate::member::{Place, ctl, page, until};
-use crate::{cluster, three};
+use crate::group::member::{Place, ctl, page, until};
+use crate::group::{cluster, three};
 
 #[test]
 fn history_yields_before_the_quota_stops_writes() {

@@ -8,7 +8,9 @@ use cetera_proto::etcdserverpb::{self as pb, request_op::Request};
 use cetera_rng::Rng;
 use cetera_testbed::process::Place;
 
-use crate::fixture::{Client, Cluster, Implementation, Member, cetera, etcd_minor, etcdutl, eventually, until};
+use crate::migration::fixture::{
+    Client, Cluster, Implementation, Member, cetera, etcd_minor, etcdutl, eventually, until,
+};
 
 /// Starts an etcd member that leads, and a Cetera member that joins it.
 fn mixed(flags: &[&str]) -> Cluster {

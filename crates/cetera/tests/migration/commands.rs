@@ -4,8 +4,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Cluster, Member, etcd_minor};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Cluster, Member, etcd_minor};
 
 const FAST: [&str; 2] = ["--heartbeat-interval=20", "--election-timeout=200"];
 

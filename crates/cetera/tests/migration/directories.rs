@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use cetera_proto::etcdserverpb as pb;
 
-use crate::fixture::{Implementation, Member, etcd_minor, eventually};
+use crate::migration::fixture::{Implementation, Member, etcd_minor, eventually};
 use scenario::Run;
 use state::State;
 

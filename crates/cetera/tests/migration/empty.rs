@@ -1,7 +1,7 @@
 //! Tests that a member on an empty directory does not serve beside the etcd members that have the data.
 
-use crate::fixture::Cluster;
-use crate::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::Cluster;
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
 
 const FLAGS: [&str; 3] = ["--strict-reconfig-check=false", "--heartbeat-interval=20", "--election-timeout=200"];
 

@@ -7,8 +7,8 @@ use cetera_proto::ceterapb::{
 use cetera_proto::etcdserverpb as pb;
 use cetera_testbed::calls::Status;
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Client, Cluster, Member, eventually, until};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Client, Cluster, Member, eventually, until};
 
 const FLAGS: [&str; 4] =
     ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false", "--bcrypt-cost=4"];

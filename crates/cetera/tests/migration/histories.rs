@@ -1,7 +1,7 @@
 //! Tests that etcd members stay out of clusters whose history may differ from theirs.
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Cluster, Member, eventually, until};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Cluster, Member, eventually, until};
 
 const FLAGS: [&str; 1] = ["--strict-reconfig-check=false"];
 const REFUSAL: &str = "refused to communicate with an etcd member";

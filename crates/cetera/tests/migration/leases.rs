@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use cetera_proto::etcdserverpb as pb;
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Client, Cluster, until};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Client, Cluster, until};
 
 const FLAGS: &[&str] = &["--strict-reconfig-check=false", "--heartbeat-interval=50", "--election-timeout=500"];
 /// Leases 1 to `LIVE` are kept alive, each by its own client.

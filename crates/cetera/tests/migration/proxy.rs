@@ -3,8 +3,8 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Cluster, Member, eventually};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Cluster, Member, eventually};
 
 /// Forwards one complete request per connection, and streams only the response.
 fn forward(mut client: TcpStream, backend: &str, rejects_upgrades: bool) -> io::Result<()> {

@@ -3,8 +3,8 @@
 use cetera_proto::etcdserverpb as pb;
 use serde_json::Value;
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Cluster, Member, cetera};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Cluster, Member, cetera};
 
 const FLAGS: [&str; 2] = ["--quota-backend-bytes=4194304", "--strict-reconfig-check=false"];
 

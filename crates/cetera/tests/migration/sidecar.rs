@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::fixture::Implementation::Cetera;
-use crate::fixture::{Cluster, Member, cetera, run};
+use crate::migration::fixture::Implementation::Cetera;
+use crate::migration::fixture::{Cluster, Member, cetera, run};
 
 const ALLOW: &str = "--allow-managed-data-dir";
 

@@ -2,8 +2,8 @@
 
 use cetera_proto::etcdserverpb as pb;
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Client, Cluster, Member, eventually};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Client, Cluster, Member, eventually};
 
 const FLAGS: &[&str] = &[
     "--snapshot-count=10",

@@ -2,8 +2,8 @@
 
 use cetera_proto::etcdserverpb as pb;
 
-use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Cluster, Implementation, etcd_minor, eventually, until};
+use crate::migration::fixture::Implementation::{Cetera, Etcd};
+use crate::migration::fixture::{Cluster, Implementation, etcd_minor, eventually, until};
 
 const FLAGS: [&str; 2] = ["--strict-reconfig-check=false", "--bcrypt-cost=4"];
 

@@ -22,8 +22,8 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::deployment::{Deployment, HIDDEN, SECRET, TIMEOUT};
-use crate::wire::{Client, Security, bytes_field, contains, read_body};
+use crate::permissions::deployment::{Deployment, HIDDEN, SECRET, TIMEOUT};
+use crate::permissions::wire::{Client, Security, bytes_field, contains, read_body};
 
 fn seeds() -> Range<u64> {
     0..std::env::var("CETERA_SEEDS").map_or(8, |count| count.parse().expect("CETERA_SEEDS is a number"))

@@ -10,9 +10,9 @@ use cetera_proto::v3electionpb::{CampaignRequest, CampaignResponse};
 use cetera_testbed::calls::Status;
 use prost::Message;
 
-use crate::answer::Answer;
-use crate::side::{Credentials, Side, Way};
-use crate::table::{Before, Ids, Row};
+use crate::permissions::answer::Answer;
+use crate::permissions::side::{Credentials, Side, Way};
+use crate::permissions::table::{Before, Ids, Row};
 
 /// Who makes a call.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]

@@ -4,9 +4,9 @@ use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
 use cetera_testbed::process::Place;
 
-use crate::deployment::{Deployment, free_address};
-use crate::side::of_gateway;
-use crate::wire::{Client, Security, certificate, contains, read_body};
+use crate::permissions::deployment::{Deployment, free_address};
+use crate::permissions::side::of_gateway;
+use crate::permissions::wire::{Client, Security, certificate, contains, read_body};
 
 async fn post(client: &mut Client, path: &str, body: &str) -> String {
     let response = client.json(of_gateway(path).expect("a gateway path"), body.into()).await.expect("a response");

@@ -13,8 +13,8 @@ use cetera_testbed::process::{Launch, Place, Server};
 use prost::Message;
 use tokio::net::TcpStream;
 
-use crate::CETERA;
-use crate::wire::{Client, Security};
+use crate::permissions::CETERA;
+use crate::permissions::wire::{Client, Security};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const POLL: Duration = Duration::from_millis(5);

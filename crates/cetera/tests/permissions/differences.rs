@@ -1,8 +1,8 @@
 //! Cells in which Cetera answers otherwise on purpose.
 
-use crate::cast::Caller;
-use crate::side::Way;
-use crate::table::Row;
+use crate::permissions::cast::Caller;
+use crate::permissions::side::Way;
+use crate::permissions::table::Row;
 
 /// Cells that differ for one reason.
 pub(crate) struct Difference {

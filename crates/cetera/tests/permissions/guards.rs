@@ -19,9 +19,9 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use self::requests::{Request, expensive};
-use crate::deployment::{Deployment, TIMEOUT};
-use crate::routes::{Group, PAGES};
-use crate::wire::{Client, Security, read_body};
+use crate::permissions::deployment::{Deployment, TIMEOUT};
+use crate::permissions::routes::{Group, PAGES};
+use crate::permissions::wire::{Client, Security, read_body};
 
 const REQUEST_BYTES: usize = 256 << 10;
 /// A request may allocate this many times its size, this much for each element of an accepted list, and a fixed amount

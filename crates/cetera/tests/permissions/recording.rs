@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-use crate::answer::Answer;
-use crate::cast::Caller;
-use crate::differences::Difference;
-use crate::side::Way;
-use crate::table::Row;
+use crate::permissions::answer::Answer;
+use crate::permissions::cast::Caller;
+use crate::permissions::differences::Difference;
+use crate::permissions::side::Way;
+use crate::permissions::table::Row;
 
 /// Set: what is written down is written anew.
 const ANEW: &str = "RECORD";

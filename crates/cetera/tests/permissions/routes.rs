@@ -14,9 +14,9 @@ use http::StatusCode;
 use http_body_util::BodyExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::CETERA;
-use crate::deployment::{Deployment, FOREIGN_LEASE, OWN_LEASE, SECRET, TIMEOUT, Tokens, free_address};
-use crate::wire::{Client, Security, bytes_field, certificate, contains, int_field, read_body};
+use crate::permissions::CETERA;
+use crate::permissions::deployment::{Deployment, FOREIGN_LEASE, OWN_LEASE, SECRET, TIMEOUT, Tokens, free_address};
+use crate::permissions::wire::{Client, Security, bytes_field, certificate, contains, int_field, read_body};
 
 /// A set of routes that listeners serve together.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]

@@ -11,9 +11,9 @@ use cetera_proto::services::MethodId;
 use cetera_testbed::process::{Launch, Place, Server};
 use cetera_testbed::wait::eventually;
 
-use crate::CETERA;
-use crate::deployment::{Deployment, free_address};
-use crate::wire::certificate;
+use crate::permissions::CETERA;
+use crate::permissions::deployment::{Deployment, free_address};
+use crate::permissions::wire::certificate;
 
 /// Runs a command until it exits, serves or keeps retrying. Returns whether it failed, and its output.
 fn run(command: &mut Command, dir: &Path) -> (bool, String) {

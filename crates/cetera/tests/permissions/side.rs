@@ -19,7 +19,7 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use crate::answer::Answer;
+use crate::permissions::answer::Answer;
 
 /// How long a call, or the start of a server, may take.
 const TIMEOUT: Duration = Duration::from_secs(30);

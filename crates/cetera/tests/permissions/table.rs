@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use cetera_proto::services::ServiceId;
 use prost::Message;
 
-use crate::cast::{ALL, Caller};
+use crate::permissions::cast::{ALL, Caller};
 
 /// The services that etcd does not have, and that the table therefore omits.
 pub(crate) const OURS: [ServiceId; 3] = [ServiceId::Browse, ServiceId::Migration, ServiceId::Traffic];

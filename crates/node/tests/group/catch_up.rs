@@ -1,6 +1,6 @@
 //! Members that lag behind one that was started anew.
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 /// A member misses `entries` writes; the leader takes checkpoints meanwhile and is started anew before it is back.
 fn laggard_after_restart(entries: usize) {

@@ -5,7 +5,7 @@ use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeA
 use cetera_state::ApplyError;
 use cetera_state::member::MemberChange;
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 fn done(cluster: &mut Cluster, at: usize, slot: u64) -> Result<MemberChange, ApplyError> {
     match cluster.reply(at, slot) {

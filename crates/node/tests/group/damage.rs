@@ -4,7 +4,7 @@ use cetera_node::event::{Rejection, Reply};
 use cetera_proto::etcdserverpb::{self as pb, compare};
 use cetera_proto::raftpb::ConfChangeType::ConfChangeRemoveNode;
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 /// Some reports later.
 const REPORTS: usize = 45;

@@ -5,8 +5,8 @@ use cetera_node::history::History;
 use cetera_proto::ceterapb::{HistoryStamp, LeaseAnswer, LeaseReply, LeaseTime, PeerMessage};
 use cetera_proto::ceterapb::{lease_reply, peer_message::Body};
 
-use crate::harness::{Cluster, TICK_MS, seconds};
-use crate::migration::adopt_etcd_history;
+use crate::group::harness::{Cluster, TICK_MS, seconds};
+use crate::group::migration::adopt_etcd_history;
 
 const STAMP: HistoryStamp = HistoryStamp {
     origin: 0,

@@ -6,7 +6,7 @@ use cetera_node::event::{Event, Implementation, Rejection, Reply};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType::MsgVote;
 
-use crate::harness::{Cluster, ELECTION_MS, TICK_MS};
+use crate::group::harness::{Cluster, ELECTION_MS, TICK_MS};
 
 #[test]
 fn a_killed_leader_is_replaced_long_before_the_election_timeout() {

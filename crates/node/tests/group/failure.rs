@@ -2,7 +2,7 @@
 
 use cetera_node::event::{Event, Rejection, Reply};
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 #[test]
 fn a_leader_whose_log_failed_steps_down() {

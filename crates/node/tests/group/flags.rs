@@ -9,8 +9,8 @@ use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeA
 use cetera_state::EtcdFlags;
 use cetera_state::member::{Member, write_addition};
 
-use crate::harness::{Cluster, seconds};
-use crate::migration::migrating;
+use crate::group::harness::{Cluster, seconds};
+use crate::group::migration::migrating;
 
 const GENEROUS: EtcdFlags = EtcdFlags { max_learners: Some(2), lease_ttl_min: 800 };
 const STRICT: EtcdFlags = EtcdFlags { max_learners: Some(1), lease_ttl_min: 100 };

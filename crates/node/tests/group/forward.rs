@@ -3,7 +3,7 @@
 use cetera_node::event::{Event, Rejection, Reply, Ticket};
 use cetera_proto::etcdserverpb::InternalRaftRequest;
 
-use crate::harness::{Cluster, ELECTION_MS, REQUEST_TICKS, TICK_MS, put};
+use crate::group::harness::{Cluster, ELECTION_MS, REQUEST_TICKS, TICK_MS, put};
 
 #[test]
 fn a_follower_responds_to_the_proposal_that_it_forwarded() {

@@ -5,7 +5,7 @@ use cetera_node::limits;
 use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::etcdserverpb as pb;
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 #[test]
 fn an_entry_is_written_before_the_previous_one_is_applied() {

@@ -11,7 +11,7 @@ use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeAddNode};
 use cetera_storage::vfs::{MemoryVfs, Vfs as _, read_file, replace_file};
 
-use crate::harness::{Cluster, seconds};
+use crate::group::harness::{Cluster, seconds};
 
 /// Has each of these members publish itself, as a server does at startup, and writes `key`.
 fn serve(cluster: &mut Cluster, members: &[usize], key: &str) {

@@ -2,7 +2,7 @@
 
 use cetera_node::event::{Event, LeaseQuery, Rejection, Reply, Ticket};
 
-use crate::harness::{Cluster, REQUEST_TICKS, put, seconds};
+use crate::group::harness::{Cluster, REQUEST_TICKS, put, seconds};
 
 fn query(cluster: &mut Cluster, at: usize, question: LeaseQuery) -> u64 {
     let slot = cluster.id();

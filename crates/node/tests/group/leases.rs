@@ -4,7 +4,7 @@ use cetera_node::event::{Event, LeaseQuery, Reply, Ticket};
 use cetera_node::limits;
 use cetera_proto::etcdserverpb as pb;
 
-use crate::harness::{Cluster, ELECTION_MS, TICK_MS, put, seconds};
+use crate::group::harness::{Cluster, ELECTION_MS, TICK_MS, put, seconds};
 
 fn time_to_live(cluster: &mut Cluster, at: usize, lease: i64) -> Option<Reply> {
     let slot = cluster.id();

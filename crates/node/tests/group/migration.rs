@@ -12,7 +12,7 @@ use cetera_proto::etcdserverpb as pb;
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeRemoveNode};
 use cetera_proto::raftpb::{Message, MessageType};
 
-use crate::harness::{Cluster, seconds};
+use crate::group::harness::{Cluster, seconds};
 
 /// Makes three empty members adopt the history of etcd from a pre-vote request, which they reject.
 pub(crate) fn adopt_etcd_history(cluster: &mut Cluster) {

@@ -10,7 +10,7 @@ use cetera_storage::vfs::memory::{Fault, FaultError, Op};
 use cetera_storage::vfs::{MemoryVfs, Vfs};
 use cetera_storage::wal::WalOptions;
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 const WAL: &str = "/data/member/wal";
 

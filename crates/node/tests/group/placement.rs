@@ -4,7 +4,7 @@ use cetera_node::auto::{Phase, Report};
 use cetera_node::event::{Event, Reply, Ticket};
 use cetera_rng::member_id::replica_id;
 
-use crate::harness::{Cluster, TICK_MS, seconds};
+use crate::group::harness::{Cluster, TICK_MS, seconds};
 
 /// Returns a cluster in which the member with the highest priority has led for a while.
 fn with_priorities(priorities: [i64; 3]) -> Cluster {

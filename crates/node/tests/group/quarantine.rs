@@ -9,8 +9,8 @@ use cetera_node::salvage::{Options, salvage};
 use cetera_storage::vfs::memory::{Fault, FaultError, Op};
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 
-use crate::harness::Cluster;
-use crate::ownership::files;
+use crate::group::harness::Cluster;
+use crate::group::ownership::files;
 
 /// Ticks after which the members have compared their states.
 const REPORTS: usize = 45;

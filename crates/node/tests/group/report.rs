@@ -6,7 +6,7 @@ use cetera_node::event::{Rejection, Reply};
 use cetera_proto::etcdserverpb::{self as pb, AlarmType};
 use cetera_state::{ApplyError, StateHash};
 
-use crate::harness::{Cluster, seconds};
+use crate::group::harness::{Cluster, seconds};
 
 const REPORTS: usize = 45;
 

@@ -8,7 +8,7 @@ use cetera_state::auth::AuthError;
 use cetera_state::version::AUTH_FEATURE_LEVEL;
 use prost::Message as _;
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 /// Returns a cluster with auth enabled, and its leader.
 fn with_root() -> (Cluster, usize) {

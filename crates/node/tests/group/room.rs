@@ -3,7 +3,7 @@
 use cetera_node::limits::{DB_EMPTY_BYTES, NOSPACE_CLEAR_DELAY_MS};
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 
-use crate::harness::{Cluster, TICK_MS};
+use crate::group::harness::{Cluster, TICK_MS};
 
 /// Long enough for an alarm to end, and for its end to be told.
 const SETTLES: usize = (NOSPACE_CLEAR_DELAY_MS / TICK_MS) as usize + 20;

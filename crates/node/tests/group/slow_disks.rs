@@ -6,7 +6,7 @@ use cetera_node::limits;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::raftpb::ConfChangeType::ConfChangeAddLearnerNode;
 
-use crate::harness::{Cluster, ELECTION_MS, seconds};
+use crate::group::harness::{Cluster, ELECTION_MS, seconds};
 
 const LEASE: i64 = 9;
 const TTL: i64 = 5;

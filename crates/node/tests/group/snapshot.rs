@@ -8,7 +8,7 @@ use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeR
 use cetera_services::hub::{Create, Failure, Hub, HubOptions, Origin, Part, Sink, StreamKey};
 use cetera_storage::vfs::Vfs as _;
 
-use crate::harness::{Cluster, TICK_MS};
+use crate::group::harness::{Cluster, TICK_MS};
 
 const ORIGIN: Origin = Origin { cluster_id: 77, member_id: 1, term: 1 };
 

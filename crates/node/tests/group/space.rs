@@ -1,6 +1,6 @@
 //! What the disk gets back.
 
-use crate::harness::Cluster;
+use crate::group::harness::Cluster;
 
 /// A single member with 20 keys, written over and over, and compacted.
 fn compacted(mut cluster: Cluster, entries: usize) -> (Cluster, usize) {

@@ -6,7 +6,7 @@ use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::raftpb::{self, ConfChangeType};
 
-use crate::harness::{Cluster, TICK_MS, put, seconds};
+use crate::group::harness::{Cluster, TICK_MS, put, seconds};
 
 /// Enough keys that deleting them may take 2.5 seconds.
 const KEYS: u64 = 2_500 * STALL_CHANGES_PER_MS;

@@ -3,7 +3,7 @@
 use cetera_node::event::{Rejection, Reply};
 use cetera_proto::raftpb::ConfChangeType::ConfChangeAddLearnerNode;
 
-use crate::harness::{Cluster, ELECTION_MS, TICK_MS};
+use crate::group::harness::{Cluster, ELECTION_MS, TICK_MS};
 
 #[test]
 fn leadership_transfers_to_its_target_without_an_election_timeout() {

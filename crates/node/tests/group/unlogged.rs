@@ -8,8 +8,8 @@ use cetera_node::salvage::{Options, salvage};
 use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest as Request, request_op};
 use cetera_storage::vfs::Vfs as _;
 
-use crate::harness::{Cluster, put, seconds};
-use crate::ownership::files;
+use crate::group::harness::{Cluster, put, seconds};
+use crate::group::ownership::files;
 
 const WAL: &str = "/data/member/wal";
 

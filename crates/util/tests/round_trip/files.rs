@@ -9,7 +9,7 @@ use cetera_bolt::snapshot::{Planner, Status, check_sum};
 use cetera_testbed::etcd::{Etcd, etcdutl};
 use cetera_testbed::shell::succeed;
 
-use crate::store::{Restored, assert_same, client, fill, guard, save};
+use crate::round_trip::store::{Restored, assert_same, client, fill, guard, save};
 
 /// Returns the output of `etcdutl snapshot status`.
 fn etcdutl_status(file: &Path) -> String {

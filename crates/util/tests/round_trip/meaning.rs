@@ -13,8 +13,8 @@ use cetera_storage::revision::Revision;
 use cetera_testbed::shell::succeed;
 use cetera_testing::Server;
 
-use crate::store::{Restored, assert_same, client, save};
-use crate::{assert_same_output, ours};
+use crate::round_trip::store::{Restored, assert_same, client, save};
+use crate::round_trip::{assert_same_output, ours};
 
 /// Writes a snapshot in which the key `a` is put at every revision from 2 to `last`.
 fn write(path: PathBuf, mut tables: Tables, last: u8) -> PathBuf {

@@ -6,8 +6,8 @@ use cetera_testbed::shell::run;
 use cetera_testbed::wait::until;
 
 use super::{Site, await_page};
-use crate::cluster;
-use crate::member::CETERA;
+use crate::group::cluster;
+use crate::group::member::CETERA;
 
 impl Site {
     pub(super) fn with_backup(size: usize) -> Site {

@@ -5,7 +5,7 @@ use std::process::Command;
 use cetera_testbed::shell::run;
 
 use super::{Site, await_page};
-use crate::member::{CETERA, ctl};
+use crate::group::member::{CETERA, ctl};
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
@@ -33,7 +33,7 @@ fn a_cluster_grows_shrinks_and_grows_again_on_the_same_volumes() {
     (1..3).for_each(|at| site.start(at, &[]));
     site.await_full_strength();
     let endpoints = site.places[..3].iter().map(|place| &*place.client).collect::<Vec<_>>().join(",");
-    crate::until(&endpoints, &["move-leader", &site.id(0, 2)], |_| true);
+    crate::group::until(&endpoints, &["move-leader", &site.id(0, 2)], |_| true);
 
     let error = ctl(&endpoints, &["member", "shrink", "--keep=m0,typo"]).expect_err("a name is unknown");
     assert!(error.contains("no member is called"), "{error}");
@@ -61,7 +61,7 @@ fn a_wiped_member_whose_list_predates_the_others_rejoins() {
     (1..3).for_each(|at| site.start(at, &[]));
     site.await_full_strength();
     site.wipe(0);
-    site.start(0, &[&crate::cluster(&[&site.places[0]])]);
+    site.start(0, &[&crate::group::cluster(&[&site.places[0]])]);
     site.await_full_strength();
 }
 

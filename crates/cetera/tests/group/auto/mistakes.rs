@@ -1,8 +1,8 @@
 //! Tests that bad input and lost data produce an explanation and no change.
 
 use super::{FLAGS, Site, await_page};
-use crate::cluster;
-use crate::member::{Place, ctl};
+use crate::group::cluster;
+use crate::group::member::{Place, ctl};
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]

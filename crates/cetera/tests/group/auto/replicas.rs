@@ -3,8 +3,8 @@
 use cetera_testbed::wait::until;
 
 use super::{Site, await_page};
-use crate::cluster;
-use crate::member::ctl;
+use crate::group::cluster;
+use crate::group::member::ctl;
 
 const REPLICA: usize = 3;
 

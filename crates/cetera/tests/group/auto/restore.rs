@@ -6,7 +6,7 @@ use cetera_testbed::shell::run;
 use cetera_testbed::wait::until;
 
 use super::{Site, await_page};
-use crate::member::{CETERA, ctl};
+use crate::group::member::{CETERA, ctl};
 
 fn revision(site: &Site) -> i64 {
     let response: serde_json::Value = serde_json::from_str(&site.ctl(0, &["get", "key", "-w=json"])).expect("JSON");
@@ -25,7 +25,7 @@ fn the_backup_is_restored_only_when_every_member_opts_in() {
         let list = || run(Command::new(CETERA).args(["backup", "list", &url])).unwrap_or_default();
         until("the write to be archived", || list().contains(&format!(" to {before},")));
         (0..3).for_each(|at| site.wipe(at));
-        site.start(1, &["--backup-auto-restore", &crate::cluster(&[&site.places[1]])]);
+        site.start(1, &["--backup-auto-restore", &crate::group::cluster(&[&site.places[1]])]);
         site.member(1).await_log("may still have a quorum");
         let wal_dir = format!("--wal-dir={}/wal-{round}", site.dir.path().display());
         site.start(0, &["--backup-auto-restore", &wal_dir]);
@@ -61,7 +61,7 @@ fn the_backup_of_a_cluster_that_is_still_writing_is_not_restored() {
         vec![format!("--backup-url=file://{}/backup", site.dir.path().display()), "--backup-interval=50ms".to_owned()];
     let mut site = site.bootstrap();
     await_page(&site.places[0], "/metrics", "cetera_backup_restorable 1");
-    site.start(1, &[&crate::cluster(&[&site.places[1]]), "--backup-auto-restore", "--backup-interval=2s"]);
+    site.start(1, &[&crate::group::cluster(&[&site.places[1]]), "--backup-auto-restore", "--backup-interval=2s"]);
     until("the restore to be refused", || {
         site.ctl(0, &["put", "key", "kept"]);
         site.member(1).log().contains("a running cluster still writes to it")

@@ -8,8 +8,8 @@ use std::process::Command;
 use cetera_testbed::shell::succeed;
 
 use super::{Site, await_page};
-use crate::cluster;
-use crate::member::{ctl, until};
+use crate::group::cluster;
+use crate::group::member::{ctl, until};
 
 impl Site {
     /// Kills a member, and returns a copy of its data directory.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use cetera_proto::etcdserverpb as pb;
 
-use crate::fixture::Implementation::{self, Cetera, Etcd};
-use crate::fixture::{Cluster, Member, etcd_minor, etcd_program, etcdutl, eventually, run};
+use crate::migration::fixture::Implementation::{self, Cetera, Etcd};
+use crate::migration::fixture::{Cluster, Member, etcd_minor, etcd_program, etcdutl, eventually, run};
 
 const FAST: [&str; 3] = ["--heartbeat-interval=20", "--election-timeout=200", "--strict-reconfig-check=false"];
 

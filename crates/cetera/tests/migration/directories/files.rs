@@ -11,7 +11,7 @@ use cetera_proto::raftpb::{Entry, HardState};
 use cetera_rng::Rng;
 use prost::Message;
 
-use crate::fixture::{Member, eventually, run};
+use crate::migration::fixture::{Member, eventually, run};
 
 const SECTOR_BYTES: u64 = 512;
 const SHA256_BYTES: usize = 32;

@@ -13,7 +13,7 @@ use super::requests::SHORT_LEASE;
 use super::scenario::{FLAGS, Run};
 use super::state::{self, State};
 use super::workload::Workload;
-use crate::fixture::{Cluster, Implementation, etcd_minor, run};
+use crate::migration::fixture::{Cluster, Implementation, etcd_minor, run};
 
 #[test]
 fn directories_of_older_releases_convert() {

@@ -6,7 +6,7 @@ use cetera_proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::R
 use cetera_rng::Rng;
 use cetera_testbed::calls::Status;
 
-use crate::fixture::Client;
+use crate::migration::fixture::Client;
 
 /// The only lease whose TTL is short enough to expire.
 pub(super) const SHORT_LEASE: i64 = 9;

@@ -11,7 +11,7 @@ use tokio::net::TcpSocket;
 use super::files::{self, OldDatabase, text};
 use super::requests::{PASSWORDS, ROLES, USERS};
 use super::workload::{Session, Workload};
-use crate::fixture::{Cluster, Implementation::Etcd, Member, etcdutl};
+use crate::migration::fixture::{Cluster, Implementation::Etcd, Member, etcdutl};
 
 /// The flags of both implementations. The short timeouts make elections cheap.
 pub(super) const FLAGS: [&str; 4] =

@@ -10,7 +10,7 @@ use cetera_proto::mvccpb::KeyValue;
 use cetera_testbed::calls::Status;
 use prost::Message as _;
 
-use crate::fixture::{Member, eventually};
+use crate::migration::fixture::{Member, eventually};
 
 pub(super) struct State {
     /// One fact per line.

@@ -13,7 +13,7 @@ use cetera_testbed::calls::Status;
 
 use super::requests::{PASSWORDS, Requests, USERS};
 use super::state::State;
-use crate::fixture::{Client, Implementation};
+use crate::migration::fixture::{Client, Implementation};
 
 /// Keys with this prefix are written once, and sort before every range that is deleted.
 const PERMANENT: &str = "ack/";

@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use cetera_proto::services::{Method, MethodId, ServiceId};
 use cetera_rng::Rng;
 
-use crate::deployment::{FOREIGN_LEASE, OWN_LEASE};
-use crate::wire::{bytes_field, int_field};
+use crate::permissions::deployment::{FOREIGN_LEASE, OWN_LEASE};
+use crate::permissions::wire::{bytes_field, int_field};
 
 const SCHEMA: &str = concat!(
     include_str!("../../../../json-api/schema.txt"),

@@ -14,8 +14,8 @@ use tokio::time::timeout;
 
 use super::requests::{Request, expensive};
 use super::{call_grpc, call_json};
-use crate::deployment::{Deployment, POLL};
-use crate::wire::{Client, Security, bytes_field, int_field};
+use crate::permissions::deployment::{Deployment, POLL};
+use crate::permissions::wire::{Client, Security, bytes_field, int_field};
 
 const CONNECTIONS: u64 = 50;
 const ROUNDS: usize = 6;

@@ -2,9 +2,9 @@
 
 use cetera_proto::services::{Method, MethodId};
 
-use crate::arbitrary::generator::{Field, MESSAGES, deeply_nested, request_name};
-use crate::deployment::OWN_LEASE;
-use crate::wire::{bytes_field, int_field};
+use crate::permissions::arbitrary::generator::{Field, MESSAGES, deeply_nested, request_name};
+use crate::permissions::deployment::OWN_LEASE;
+use crate::permissions::wire::{bytes_field, int_field};
 
 pub(super) struct Request {
     pub(super) what: String,

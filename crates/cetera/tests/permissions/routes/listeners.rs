@@ -12,9 +12,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 
 use super::tls_flags;
-use crate::CETERA;
-use crate::deployment::{Deployment, POLL, TIMEOUT, free_address};
-use crate::wire::{Client, Security, bytes_field, certificate, contains, int_field, read_body};
+use crate::permissions::CETERA;
+use crate::permissions::deployment::{Deployment, POLL, TIMEOUT, free_address};
+use crate::permissions::wire::{Client, Security, bytes_field, certificate, contains, int_field, read_body};
 
 fn port(address: &str) -> &str {
     address.rsplit_once(':').expect("a port").1

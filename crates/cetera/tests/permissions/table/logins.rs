@@ -4,7 +4,7 @@ use cetera_proto::etcdserverpb as pb;
 
 use super::users::{add_user, delete_user};
 use super::{Before, Row, call, row};
-use crate::cast::Caller;
+use crate::permissions::cast::Caller;
 
 const GUEST: &str = "guest";
 

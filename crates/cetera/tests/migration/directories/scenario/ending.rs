@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use cetera_proto::etcdserverpb as pb;
 
 use super::{Run, Session, files};
-use crate::fixture::{Client, Member};
+use crate::migration::fixture::{Client, Member};
 
 const LOAD_THREADS: usize = 4;
 

@@ -1,7 +1,7 @@
 //! Changes the membership of a run's cluster.
 
 use super::Run;
-use crate::fixture::until;
+use crate::migration::fixture::until;
 
 impl Run {
     pub(super) fn change_membership(&mut self) {

@@ -6,12 +6,7 @@
 #![cfg(all(target_os = "linux", feature = "backup"))]
 #![allow(clippy::unwrap_used, reason = "only tests call these functions")]
 
-#[path = "../migration"]
-#[allow(dead_code, reason = "the migration tests use the rest")]
-mod migration {
-    pub(crate) mod fixture;
-}
-use migration::fixture;
+use crate::migration::fixture;
 
 mod agents;
 mod archive;

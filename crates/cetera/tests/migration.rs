@@ -10,7 +10,7 @@ mod apply;
 mod commands;
 mod directories;
 mod empty;
-mod fixture;
+pub(crate) mod fixture;
 mod guard;
 mod histories;
 mod leases;

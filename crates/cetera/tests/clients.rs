@@ -4,7 +4,7 @@
 macro_rules! on_both_servers {
     ($($test:ident),* $(,)?) => {$(
         mod $test {
-            use crate::cluster::{Kind, run};
+            use crate::clients::cluster::{Kind, run};
 
             #[test]
             fn cetera() {
@@ -21,7 +21,7 @@ macro_rules! on_both_servers {
 }
 
 mod cluster;
-#[path = "../../../etcd/tests/common/mod.rs"]
+#[path = "../../etcd/tests/common/mod.rs"]
 mod common;
 mod cron;
 mod exit;

@@ -6,13 +6,13 @@ macro_rules! with_both_servers {
         mod $name {
             #[test]
             fn cetera() {
-                super::$name(&crate::store::Store::start(crate::CETERA.as_ref()));
+                super::$name(&crate::command_line::store::Store::start(crate::command_line::CETERA.as_ref()));
             }
 
             #[test]
             #[ignore = "needs REAL_ETCD"]
             fn etcd() {
-                super::$name(&crate::store::Store::start(&cetera_testbed::etcd::etcd_program("etcd")));
+                super::$name(&crate::command_line::store::Store::start(&cetera_testbed::etcd::etcd_program("etcd")));
             }
         }
     )*};

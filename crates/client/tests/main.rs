@@ -1,0 +1,4 @@
+//! Tests the legacy client.
+
+mod recipes;
+mod released;

@@ -1,0 +1,4 @@
+//! Tests the replacement for `etcd-client`.
+
+mod locks;
+mod watches;

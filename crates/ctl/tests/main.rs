@@ -1,0 +1,5 @@
+//! Tests `etcdctl` against servers.
+
+mod real_etcd;
+mod scripts;
+mod snapshot;

@@ -1,0 +1,4 @@
+//! Tests nodes on in-memory disks.
+
+mod group;
+mod start;

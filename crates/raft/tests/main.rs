@@ -1,0 +1,5 @@
+//! Tests Raft groups on an in-memory network.
+
+mod control;
+mod group;
+mod parting;

@@ -1,0 +1,5 @@
+//! Tests handshakes and certificate files.
+
+mod certificates;
+mod common;
+mod tls;

@@ -1,0 +1,4 @@
+//! Tests `etcdutl`.
+
+mod command_line;
+mod round_trip;

@@ -1,0 +1,4 @@
+//! Tests the script runner and the recorded scripts.
+
+mod runner;
+mod scripts;
