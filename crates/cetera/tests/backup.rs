@@ -6,8 +6,6 @@
 #![cfg(all(target_os = "linux", feature = "backup"))]
 #![allow(clippy::unwrap_used, reason = "only tests call these functions")]
 
-use crate::migration::fixture;
-
 mod agents;
 mod archive;
 mod disaster;

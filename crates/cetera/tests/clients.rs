@@ -1,26 +1,26 @@
 //! Tests the Rust clients against Cetera and etcd processes, which can be paused, killed and restored.
 
-/// Declares a test against each server for functions of the form `async fn(Kind) -> Outcome`.
+/// Declares a test against each server for functions of the form `async fn(Implementation) -> Outcome`.
 macro_rules! on_both_servers {
     ($($test:ident),* $(,)?) => {$(
         mod $test {
-            use crate::clients::cluster::{Kind, run};
+            use crate::clients::setup::run;
+            use crate::programs::Implementation;
 
             #[test]
             fn cetera() {
-                run(super::$test(Kind::Cetera));
+                run(super::$test(Implementation::Cetera));
             }
 
             #[test]
             #[ignore = "needs etcd: run ./scripts/test --all"]
             fn etcd() {
-                run(super::$test(Kind::Etcd));
+                run(super::$test(Implementation::Etcd));
             }
         }
     )*};
 }
 
-mod cluster;
 #[path = "../../etcd/tests/common/mod.rs"]
 mod common;
 mod cron;
@@ -33,6 +33,7 @@ mod ownership;
 mod queues;
 mod restore;
 mod services;
+mod setup;
 mod streams;
 mod values;
 mod watches;

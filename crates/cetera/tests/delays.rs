@@ -12,8 +12,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cetera_bench::load::histogram::Histogram;
 use cetera_bench::load::wire;
-use cetera_testbed::process::Launch;
-use cetera_testbed::wait::eventually;
+use cetera_testbed::Cluster;
 use h2::client::SendRequest;
 use tokio::task::{LocalSet, spawn_local};
 
@@ -220,15 +219,11 @@ async fn fill(address: &str) {
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn large_ranges_do_not_delay_small_responses() {
-    let dir = tempfile::tempdir().expect("a directory");
     let program = std::env::var_os("CETERA_DELAYS_SERVER").map_or(env!("CARGO_BIN_EXE_cetera").into(), PathBuf::from);
-    let mut launch = Launch::new(&program, dir.path()).expect("free ports");
     // The disk's time is not what is measured.
-    launch.flags.push("--unsafe-no-fsync".to_owned());
-    let _server = launch.start().expect("it starts");
-    let address = launch.address();
-    eventually("the listener", || std::net::TcpStream::connect(&address).map_err(|_| launch.last_lines()));
-    run(fill(&address));
+    let cluster = Cluster::start(program, 1, &["--unsafe-no-fsync"]);
+    let address = cluster[0].address();
+    run(fill(address));
 
     let idle = Part { ranges: 0, probes: false, writes: false };
     let (probes, writes) = (Part { probes: true, ..idle }, Part { writes: true, ..idle });
@@ -238,7 +233,7 @@ fn large_ranges_do_not_delay_small_responses() {
         ("many connections", [vec![writes, probes], vec![Part { ranges: 1, ..idle }; RANGES]].concat()),
     ];
     for (name, parts) in cases {
-        let good = (0..ROUNDS).any(|_| measure(&address, name, &parts));
+        let good = (0..ROUNDS).any(|_| measure(address, name, &parts));
         assert!(good, "{name}: small answers come late in each of {ROUNDS} rounds");
     }
 }

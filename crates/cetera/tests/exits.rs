@@ -9,33 +9,32 @@ mod wal_dir;
 
 use std::path::Path;
 
-use cetera_testbed::process::{Launch, await_ready, free_address, notify_socket};
-use site::Member;
+use cetera_testbed::Member;
+use cetera_testbed::process::{await_ready, free_address, notify_socket};
+use site::member_on;
+
+use crate::ctl::Ctl as _;
 
 const CETERA: &str = env!("CARGO_BIN_EXE_cetera");
 
-fn launch(data: &Path, log_level: &'static str) -> Launch {
-    Launch { log_level, ..site::launch(data.parent().expect("a parent"), data) }
-}
-
 /// Starts a member and waits until it notifies systemd, as the unit files of etcd's packages require.
 fn serving(data: &Path) -> Member {
-    let (mut launch, path) = (launch(data, "info"), data.with_extension("notify"));
-    launch.env.push(("NOTIFY_SOCKET".to_owned(), path.display().to_string()));
-    let (systemd, member) = (notify_socket(&path), Member::start(&launch));
-    member.server.await_serving();
+    let (mut member, path) = (member_on(data, "info"), data.with_extension("notify"));
+    member.launch.set_env("NOTIFY_SOCKET", path.display());
+    let systemd = notify_socket(&path);
+    member.start().await_ready();
     await_ready(&systemd).expect("a readiness notification");
     member
 }
 
 /// Returns whether the write succeeded.
 fn put(member: &Member, key: &str, value: &str) -> bool {
-    member.try_ctl(&format!("put {key} {value} --command-timeout=5s --dial-timeout=2s")).is_ok()
+    member.ctl(&["put", key, value, "--command-timeout=5s", "--dial-timeout=2s"]).is_ok()
 }
 
 /// A start on `data` must be refused with one line that contains all of `parts`.
 fn refused(data: &Path, parts: &[&str]) {
-    let (status, text) = Member::start(&launch(data, "error")).server.await_exit();
+    let (status, text) = member_on(data, "error").start().await_exit();
     assert_eq!((status.code(), text.lines().count()), (Some(1), 1), "{text}");
     for part in parts {
         assert!(text.contains(part), "{part:?} is not in {text}");
@@ -57,9 +56,9 @@ fn two_processes_never_share_a_directory() {
 #[test]
 fn bootstrap_logs_the_peer_that_it_waits_for() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut launch, missing) = (launch(&dir.path().join("data"), "info"), free_address());
-    launch.place.cluster += &format!(",two=http://{missing}");
-    let line = Member::start(&launch).server.await_log("no response from an initial member");
+    let (mut member, missing) = (member_on(&dir.path().join("data"), "info"), free_address());
+    member.launch.place.cluster += &format!(",two=http://{missing}");
+    let line = member.start().await_log("no response from an initial member");
     assert!(line.contains(&missing) && line.contains("refused"), "{line}");
 }
 
@@ -124,7 +123,7 @@ fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
         acknowledged += 1;
         assert!(acknowledged < 20, "it writes where nothing is");
     }
-    let (status, text) = member.server.await_exit();
+    let (status, text) = member.await_exit();
     assert_eq!(status.code(), Some(1), "{text}");
     // The last request waits until the member exits, so it may be logged as slow.
     let expected = ["\"level\":\"info\"", "took too long", "request stats"];
@@ -132,6 +131,6 @@ fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
     let complaints: Vec<&str> = text.lines().filter(|line| !line.is_empty()).filter(is_complaint).collect();
     assert!(complaints.len() == 1 && complaints[0].contains("revision log: write segment-"), "{complaints:#?}");
     obstacles.iter().for_each(|path| std::fs::remove_dir(path).expect("removed"));
-    let keys = serving(&data).ctl("get --prefix key --keys-only").split_whitespace().count();
+    let keys = serving(&data).line("get --prefix key --keys-only").split_whitespace().count();
     assert!(keys >= acknowledged, "{keys} of {acknowledged}");
 }

@@ -2,8 +2,13 @@
 
 mod backup;
 mod clients;
+// Its scripts need Bash 4, GNU tools and `/proc`.
+#[cfg(target_os = "linux")]
 mod command_line;
+mod ctl;
+#[cfg(target_os = "linux")]
 mod delays;
+#[cfg(target_os = "linux")]
 mod dev;
 mod drop_in;
 mod exits;
@@ -11,6 +16,11 @@ mod gateway;
 mod group;
 mod migration;
 mod permissions;
+mod programs;
+// The recorded members listen on 127.0.77.0/24.
+#[cfg(target_os = "linux")]
 mod released;
 mod revoked;
+#[cfg(target_os = "linux")]
 mod snapshot;
+mod testbed;

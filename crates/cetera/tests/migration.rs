@@ -10,7 +10,6 @@ mod apply;
 mod commands;
 mod directories;
 mod empty;
-pub(crate) mod fixture;
 mod guard;
 mod histories;
 mod leases;

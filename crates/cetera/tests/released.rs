@@ -8,122 +8,87 @@ mod programs;
 
 use std::fs::File;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use cetera_testbed::process::Guarded;
+use cetera_testbed::wait::eventually;
+use cetera_testbed::{Cluster, Member};
+
+use crate::ctl::Ctl as _;
 
 const CETERA: &str = env!("CARGO_BIN_EXE_cetera");
-/// Every first call waits until its server serves.
-const PATIENCE: &str = "--command-timeout=60s";
 
-/// A server on one of those directories.
-struct Member {
-    _process: Guarded,
-    endpoint: String,
-    /// Flags that every command needs.
-    login: &'static [&'static str],
+/// Prepares members on unpacked directories. They keep their recorded addresses, which count up from 127.0.77.`first`.
+fn prepare(directory: &Path, names: &[&str], first: usize, flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::named(CETERA, names, flags);
+    for (member, host) in cluster.iter_mut().zip(first..) {
+        member.launch.data_dir = directory.join(member.name());
+        let place = &mut member.launch.place;
+        [place.client, place.peer, place.advertised] =
+            [24_379, 24_380, 24_380].map(|port| format!("127.0.77.{host}:{port}"));
+    }
+    cluster.update_initial_cluster();
+    cluster
 }
 
-impl Member {
-    /// Listens at `address`, as it did when the directory was made: the other members know it by that.
-    fn start(directory: &Path, name: &str, address: &str) -> Member {
-        Member::start_with(directory, name, address, &[&format!("--initial-cluster={name}=http://{address}:24380")])
-    }
+fn start(directory: &Path, names: &[&str], flags: &[&str]) -> Cluster {
+    let cluster = prepare(directory, names, 1, flags);
+    cluster.start_all().settle();
+    cluster
+}
 
-    fn start_with(directory: &Path, name: &str, address: &str, flags: &[&str]) -> Member {
-        let [client, peer] = [24_379, 24_380].map(|port| format!("http://{address}:{port}"));
-        let endpoint = format!("{address}:24379");
-        let mut command = Command::new(CETERA);
-        command.args(["--name", name, "--log-level=error", "--data-dir"]).arg(directory.join(name));
-        command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        command.args(flags).stdin(Stdio::null());
-        Member { _process: Guarded(command.spawn().expect("the binary runs")), endpoint, login: &[] }
-    }
+/// Works like [`start`] for the directories of 15e4bcb, in which auth is enabled.
+fn start_as_root(directory: &Path, names: &[&str]) -> Cluster {
+    let mut cluster = prepare(directory, names, 1, &[]);
+    cluster.set_user("root", "secret");
+    cluster.start_all().settle();
+    cluster
+}
 
-    fn with_login(self, login: &'static [&'static str]) -> Member {
-        Member { login, ..self }
+/// Adds two members to a sole member, and checks that all three have the same data.
+fn grow(cluster: &mut Cluster) {
+    for _ in 0..2 {
+        let joiner = cluster.add(false);
+        cluster[joiner].start();
+        cluster.settle();
+        cluster[joiner].ok(&["put", "joined", cluster[joiner].name()]);
     }
+    assert_equal(cluster);
+    for member in cluster.iter() {
+        assert!(!member.data_dir().join("member/wrong-state").exists(), "{} was repaired", member.name());
+    }
+}
 
-    fn run(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(CETERA);
-        command.args(["ctl", PATIENCE, "--endpoints", &self.endpoint]).args(self.login).args(arguments);
-        command.stdin(Stdio::null()).output().expect("the binary runs")
+/// Asks all that was asked then.
+fn assert_says(member: &Member, recorded: &str) {
+    let questions: Vec<_> = recorded.split("$ ").skip(1).collect();
+    assert!(questions.len() > 4, "{recorded}");
+    for question in questions {
+        let (question, then) = question.split_once('\n').expect("an answer");
+        let words: Vec<&str> = question.split_whitespace().collect();
+        let [now, then] = [&*member.ok(&words), then].map(|answer| without(&PASSING, answer));
+        assert_eq!(now, then, "{question}");
     }
+}
 
-    /// Repeats a command until it succeeds and its output contains `wanted`.
-    fn until(&self, arguments: &[&str], wanted: &str) {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        loop {
-            let output = self.run(arguments);
-            if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(wanted) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{arguments:?}: {output:?}");
-        }
-    }
+/// Goes on with the data.
+fn write(member: &Member) -> String {
+    member.ok(&["put", "app/1", "of today"]);
+    member.ok(&["del", "txn/a"]);
+    everything(member)
+}
 
-    /// Adds two members to the sole member `name` at 127.0.77.1, and checks that all three have the same data.
-    fn grow(self, directory: &Path, name: &str) -> Vec<Member> {
-        let mut cluster = format!("--initial-cluster={name}=http://127.0.77.1:24380");
-        let mut members = vec![self];
-        for n in [2, 3] {
-            let (name, address) = (format!("new{n}"), format!("127.0.77.{n}"));
-            members[0].until(&["member", "add", &name, &format!("--peer-urls=http://{address}:24380")], "added");
-            cluster += &format!(",{name}=http://{address}:24380");
-            let flags = [&cluster, "--initial-cluster-state=existing"];
-            let joiner = Member::start_with(directory, &name, &address, &flags).with_login(members[0].login);
-            joiner.until(&["put", "joined", &name], "OK");
-            members.push(joiner);
-        }
-        assert_equal(&members);
-        for name in [name, "new2", "new3"] {
-            assert!(!directory.join(name).join("member/wrong-state").exists(), "{name} was repaired");
-        }
-        members
-    }
-
-    /// What a command prints that succeeds.
-    fn ctl(&self, arguments: &[&str]) -> String {
-        let output = self.run(arguments);
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).expect("text")
-    }
-
-    /// Asks all that was asked then.
-    fn assert_says(&self, recorded: &str) {
-        let questions: Vec<_> = recorded.split("$ ").skip(1).collect();
-        assert!(questions.len() > 4, "{recorded}");
-        for question in questions {
-            let (question, then) = question.split_once('\n').expect("an answer");
-            let words: Vec<&str> = question.split_whitespace().collect();
-            let [now, then] = [&*self.ctl(&words), then].map(|answer| without(&PASSING, answer));
-            assert_eq!(now, then, "{question}");
-        }
-    }
-
-    /// Goes on with the data.
-    fn write(&self) -> String {
-        self.ctl(&["put", "app/1", "of today"]);
-        self.ctl(&["del", "txn/a"]);
-        self.everything()
-    }
-
-    fn everything(&self) -> String {
-        // The first one waits for all that any member has acknowledged.
-        let all = ["get a --from-key -w json", "endpoint hashkv -w json", "member list -w json"];
-        all.map(|line| without(&PASSING, &self.ctl(&line.split(' ').collect::<Vec<_>>()))).concat()
-    }
+fn everything(member: &Member) -> String {
+    // The first one waits for all that any member has acknowledged.
+    let all = ["get a --from-key -w json", "endpoint hashkv -w json", "member list -w json"];
+    all.map(|line| without(&PASSING, &member.ok(&line.split(' ').collect::<Vec<_>>()))).concat()
 }
 
 fn assert_equal(members: &[Member]) {
-    let data: Vec<_> = members.iter().map(|member| without(&ANSWERER, &member.everything())).collect();
+    let data: Vec<_> = members.iter().map(|member| without(&ANSWERER, &everything(member))).collect();
     assert!(data.iter().all(|other| *other == data[0]), "{data:#?}");
 }
 
-/// Auth is enabled in the directories of 15e4bcb.
-const ROOT: &[&str] = &["--user=root:secret"];
+const THREE: &[&str] = &["m1", "m2", "m3"];
 /// What any start changes: terms, and the time that leases have left.
 const PASSING: [&str; 2] = ["raft_term", "ttl"];
 /// Who answered.
@@ -155,35 +120,32 @@ fn unpack(name: &str) -> (File, tempfile::TempDir) {
 #[test]
 fn a_member_opens_whole_and_goes_on() {
     let (_lock, folder) = unpack("one");
-    let start = || Member::start(folder.path(), "one", "127.0.77.1");
-    let member = start();
-    member.assert_says(include_str!("released/one.txt"));
+    let mut cluster = start(folder.path(), &["one"], &[]);
+    let member = &cluster[0];
+    assert_says(member, include_str!("released/one.txt"));
     // Its store was full.
-    member.ctl(&["alarm", "disarm"]);
-    let written = member.write();
-    drop(member);
-    let member = start();
-    assert_eq!(member.everything(), written);
-    member.grow(folder.path(), "one");
+    member.ok(&["alarm", "disarm"]);
+    let written = write(member);
+    cluster.start_all().settle();
+    assert_eq!(everything(member), written);
+    grow(&mut cluster);
 }
 
 #[test]
 fn a_group_opens_whole_and_goes_on() {
     let (_lock, folder) = unpack("three");
-    let start = || [1, 2, 3].map(|n| Member::start(folder.path(), &format!("m{n}"), &format!("127.0.77.{n}")));
-    let members = start();
-    members[0].assert_says(include_str!("released/three.txt"));
-    let written = members[1].write();
-    drop(members);
-    let members = start();
-    for member in &members {
-        assert_eq!(without(&ANSWERER, &member.everything()), without(&ANSWERER, &written));
+    let members = start(folder.path(), THREE, &[]);
+    assert_says(&members[0], include_str!("released/three.txt"));
+    let written = write(&members[1]);
+    members.start_all().settle();
+    for member in members.iter() {
+        assert_eq!(without(&ANSWERER, &everything(member)), without(&ANSWERER, &written));
     }
 }
 
 /// The responses recorded in `restored.txt` are the same on every member.
 fn assert_has_restored_data(members: &[Member]) {
-    members.iter().for_each(|member| member.assert_says(include_str!("released/restored.txt")));
+    members.iter().for_each(|member| assert_says(member, include_str!("released/restored.txt")));
 }
 
 #[test]
@@ -191,8 +153,9 @@ fn assert_has_restored_data(members: &[Member]) {
 fn a_restored_member_grows_to_three() {
     for name in ["unstarted", "started"] {
         let (_lock, folder) = unpack("restored");
-        let member = Member::start(folder.path(), name, "127.0.77.1").with_login(ROOT);
-        assert_has_restored_data(&member.grow(folder.path(), name));
+        let mut cluster = start_as_root(folder.path(), &[name]);
+        grow(&mut cluster);
+        assert_has_restored_data(&cluster);
     }
 }
 
@@ -200,11 +163,10 @@ fn a_restored_member_grows_to_three() {
 #[test]
 fn members_that_joined_without_the_restored_data_are_repaired() {
     let (_lock, folder) = unpack("diverged");
-    let start = |n| Member::start(folder.path(), &format!("m{n}"), &format!("127.0.77.{n}")).with_login(ROOT);
-    let members = [1, 2, 3].map(start);
-    members.iter().for_each(|member| member.until(&["get", "app/1"], "round 3"));
+    let members = start_as_root(folder.path(), THREE);
+    members.iter().for_each(|member| _ = member.await_output(&["get", "app/1"], |found| found.contains("round 3")));
     assert_has_restored_data(&members);
-    members[2].until(&["get", "later"], "after the members joined");
+    assert!(members[2].ok(&["get", "later"]).contains("after the members joined"));
     assert_equal(&members);
     assert!(!folder.path().join("m1/member/wrong-state").exists());
 }
@@ -214,10 +176,10 @@ fn members_that_joined_without_the_restored_data_are_repaired() {
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_migrated_cluster_keeps_its_members_without_the_learner_limit() {
     let (_lock, folder) = unpack("migrated");
-    let members = [1, 2, 3].map(|n| Member::start(folder.path(), &format!("m{n}"), &format!("127.0.77.{n}")));
-    members[0].until(&["put", "upgraded", "yes"], "OK");
-    assert_eq!(members[0].ctl(&["member", "list"]).matches(", false\n").count(), 3);
-    assert_eq!(members[2].ctl(&["get", "a", "z", "--keys-only"]), "after\n\nbefore\n\nupgraded\n\n");
+    let members = start(folder.path(), THREE, &[]);
+    members[0].ok(&["put", "upgraded", "yes"]);
+    assert_eq!(members[0].ok(&["member", "list"]).matches(", false\n").count(), 3);
+    assert_eq!(members[2].ok(&["get", "a", "z", "--keys-only"]), "after\n\nbefore\n\nupgraded\n\n");
     assert_equal(&members);
 }
 
@@ -252,13 +214,11 @@ fn an_archive_is_continued() {
         &format!("--backup-key-file={}", key.display()),
         "--backup-interval=200ms",
     ];
-    let members =
-        [1, 2, 3].map(|n| Member::start_with(folder.path(), &format!("a{n}"), &format!("127.0.77.{n}"), &flags));
-    let deadline = Instant::now() + Duration::from_secs(60);
-    members[0].until(&["put", "after", "the upgrade"], "OK");
-    while let Err(output) = backup(&["restore", "--timeline=1", "--to-revision=3", "--output=latest.db"]) {
-        assert!(Instant::now() < deadline, "{output:?}");
-    }
+    let members = start(folder.path(), &["a1", "a2", "a3"], &flags);
+    members[0].ok(&["put", "after", "the upgrade"]);
+    eventually("the write to be restorable", || {
+        backup(&["restore", "--timeline=1", "--to-revision=3", "--output=latest.db"])
+    });
     let keys = cetera(&["ctl", "export", "", "--snapshot", "latest.db"]).expect("an export");
     assert!(keys.contains("\"before\"") && keys.contains("\"after\""), "{keys}");
     assert!(!backup(&["verify"]).expect("the archive is intact").contains("Timeline 2"));
@@ -270,11 +230,11 @@ fn an_archive_is_continued() {
 fn a_restored_permission_with_an_empty_key_grants_nothing() {
     let (_lock, folder) = unpack("keyless");
     for _ in 0..2 {
-        let member = Member::start(folder.path(), "keyless", "127.0.77.1").with_login(ROOT);
-        member.until(&["get", "key"], "before the upgrade");
-        let member = member.with_login(&["--user=legacy:secret"]);
+        let mut cluster = start_as_root(folder.path(), &["keyless"]);
+        assert!(cluster[0].value("key").contains("before the upgrade"));
+        cluster.set_user("legacy", "secret");
         for command in [&["get", "key"][..], &["put", "key", "after the upgrade"], &["del", "key"]] {
-            let error = String::from_utf8(member.run(command).stderr).expect("text");
+            let error = cluster[0].ctl(command).expect_err("it is denied");
             assert!(error.contains("permission denied"), "{command:?}: {error}");
         }
     }

@@ -2,16 +2,18 @@
 
 #![cfg(unix)]
 
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cetera_testbed::Member;
 use cetera_testbed::calls::{Metadata, Transport as _};
 use cetera_testbed::grpc::GrpcTransport;
-use cetera_testbed::process::{Launch, free_address};
-use cetera_testbed::wait::{TIMEOUT, until};
+use cetera_testbed::process::free_address;
+use cetera_testbed::wait::until;
 use cetera_tls::{Notice, Settings, Tls};
 use tokio::net::TcpStream;
+
+use crate::programs::CETERA;
 
 /// A file that the tests of TLS made.
 fn file(name: &str) -> String {
@@ -33,19 +35,17 @@ async fn put(address: &str, certificate: &str) -> Result<(), String> {
 }
 
 /// Waits until the server has logged `times` revoked certificates. The client may see the rejection first.
-fn await_rejections(launch: &Launch, times: usize) {
-    until("the rejection to be logged", || launch.last_lines().matches("revoked").count() >= times);
+fn await_rejections(member: &Member, times: usize) {
+    until("the rejection to be logged", || member.log().matches("revoked").count() >= times);
 }
 
 /// H-15, H-18; CVE-2026-59818, GHSA-3wh4-j44w-pg92: the list counts on the port for gRPC also if HTTP has a port of its own.
 #[tokio::test]
 async fn revoked_certificates_are_rejected_on_both_ports() {
-    let dir = tempfile::tempdir().expect("a directory");
     let pages = free_address();
-    let mut launch = Launch::new(Path::new(env!("CARGO_BIN_EXE_cetera")), dir.path()).expect("a directory");
-    let address = launch.address();
-    launch.flags = vec![
-        format!("--listen-client-urls=https://{address}"),
+    let mut member = Member::alone(CETERA, "m", &[]);
+    (member.launch.is_secure, member.launch.log_level) = (true, "warn");
+    member.launch.flags = vec![
         format!("--listen-client-http-urls=https://{pages}"),
         "--client-cert-auth".to_owned(),
         format!("--cert-file={}", file("usual.pem")),
@@ -53,14 +53,11 @@ async fn revoked_certificates_are_rejected_on_both_ports() {
         format!("--trusted-ca-file={}", file("ca.pem")),
         format!("--client-crl-file={}", file("revoked.crl")),
     ];
-    let mut server = launch.start().expect("the program runs");
-    while let Err(error) = put(&address, "usual.pem").await {
-        assert!(server.ended().is_none() && server.started.elapsed() < TIMEOUT, "{error}: {}", server.log());
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
-    put(&address, "revoked.pem").await.expect_err("it is revoked");
-    await_rejections(&launch, 1);
+    let address = member.start().await_ready().address();
+    put(address, "usual.pem").await.expect("it is valid");
+    put(address, "revoked.pem").await.expect_err("it is revoked");
+    await_rejections(&member, 1);
     put(&pages, "revoked.pem").await.expect_err("it is revoked");
-    await_rejections(&launch, 2);
+    await_rejections(&member, 2);
     put(&pages, "usual.pem").await.expect_err("gRPC has the other port");
 }

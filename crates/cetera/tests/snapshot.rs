@@ -2,14 +2,15 @@
 //!
 //! A run with 5 GiB needs a release build and 20 GB in `TMPDIR`:
 //!
-//! `SNAPSHOT_MIB=5120 CETERA=target/release/cetera cargo test -p cetera --test snapshot -- --nocapture`
+//! `SNAPSHOT_MIB=5120 CETERA=target/release/cetera cargo test -p cetera streamed_in -- --ignored --nocapture`
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use cetera_etcd::{Client, Put, Txn};
-use cetera_testbed::process::{Launch, run_measured};
+use cetera_testbed::Cluster;
+use cetera_testbed::process::run_measured;
 
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: u64 = 16 << 10;
@@ -58,14 +59,10 @@ async fn fill(client: &Client, values: u64) {
 async fn cost(mib: u64) -> Cost {
     let folder = tempfile::tempdir().expect("a folder");
     let (file, restored) = (folder.path().join("snapshot"), folder.path().join("restored"));
-    let mut launch = Launch::new(&program(), &folder.path().join("member")).expect("a place");
-    launch.flags.push(format!("--quota-backend-bytes={}", 16 << 30));
-    let server = launch.start().expect("it starts");
-    let endpoint = launch.address();
-    let builder = Client::builder(&*endpoint).wait_for_connection().timeout(Duration::from_secs(60));
-    let client = builder.build().expect("an address");
+    let cluster = Cluster::start(program(), 1, &[&format!("--quota-backend-bytes={}", 16_u64 << 30)]);
+    let (client, server) = (cluster.full_client(), cluster[0].detach().expect("it runs"));
     fill(&client, mib * MIB / VALUE_BYTES).await;
-    let member = client.member_at(&endpoint).expect("an address");
+    let member = client.member_at(cluster[0].address()).expect("an address");
     let expected = member.hash_kv(0).await.expect("a hash");
 
     let before = server.anonymous_bytes();
@@ -93,7 +90,7 @@ async fn cost(mib: u64) -> Cost {
     stop.send(()).expect("it writes on");
     let times = writing.await.expect("all were written");
     drop(server);
-    std::fs::remove_dir_all(&launch.data_dir).expect("room for the next one");
+    cluster[0].wipe();
 
     let begun = Instant::now();
     let mut restore = Command::new(program());
@@ -115,14 +112,17 @@ async fn cost(mib: u64) -> Cost {
 
 /// HashKV of a member on this directory.
 async fn hash_of(data: &Path, revision: i64) -> u32 {
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut launch = Launch::new(&program(), folder.path()).expect("a place");
-    launch.data_dir = data.to_owned();
-    let _server = launch.start().expect("it starts");
-    let client = Client::builder(launch.address()).wait_for_connection().timeout(Duration::from_secs(60));
-    let client = client.build().expect("an address");
-    client.get("any").await.expect("it serves");
-    client.member_at(&launch.address()).expect("an address").hash_kv(revision).await.expect("a hash").hash
+    let mut cluster = Cluster::new(program(), 1, &[]);
+    cluster[0].launch.data_dir = data.to_owned();
+    cluster.start_all().settle();
+    cluster
+        .full_client()
+        .member_at(cluster[0].address())
+        .expect("an address")
+        .hash_kv(revision)
+        .await
+        .expect("a hash")
+        .hash
 }
 
 #[tokio::test(flavor = "multi_thread")]

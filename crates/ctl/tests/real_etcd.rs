@@ -2,7 +2,7 @@
 
 mod transfer;
 
-use cetera_testbed::etcd::{Etcd, etcd_launch, etcdutl};
+use cetera_testbed::etcd::{etcd_cluster, etcd_launch, etcdutl};
 use cetera_testbed::process::{self, Place};
 use cetera_testbed::shell::succeed;
 use cetera_testing::Server;
@@ -53,8 +53,8 @@ fn users_and_roles_of_this_server() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn users_roles_and_a_snapshot() {
-    let etcd = Etcd::start(1).await;
-    let at = etcd.endpoints[0].as_str();
+    let etcd = etcd_cluster(1, &[]);
+    let at = etcd[0].address();
     users_and_roles(at);
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("backup.db");
@@ -144,8 +144,8 @@ fn du_reports_storage_by_prefix() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn du_reports_that_etcd_does_not_support_it() {
-    let etcd = Etcd::start(1).await;
-    let (code, out, err) = run(&etcd.endpoints[0], &["du"]);
+    let etcd = etcd_cluster(1, &[]);
+    let (code, out, err) = run(etcd[0].address(), &["du"]);
     assert_eq!((code, out.as_str()), (1, ""), "{err}");
     assert!(err.contains("Error: this server does not support du"), "{err}");
 }

@@ -2,20 +2,20 @@
 
 use crate::common::until;
 use cetera_etcd::{Client, Error};
-use cetera_testbed::etcd::Etcd;
-use cetera_testbed::process::free_address;
+use cetera_testbed::etcd::etcd_cluster;
 use std::time::Duration;
 
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_learner_joins_is_promoted_and_leaves_again() {
-    let mut etcd = Etcd::start(1).await;
-    let client = etcd.client();
+    let mut etcd = etcd_cluster(1, &[]);
+    let client = etcd.full_client();
     let first = client.members().await.expect("members").remove(0);
     assert!(first.has_started() && !first.is_learner);
-    assert_eq!(first.client_urls, [format!("http://{}", etcd.endpoints[0])]);
+    assert_eq!(first.client_urls, [format!("http://{}", etcd[0].address())]);
 
-    let url = format!("http://{}", free_address());
+    let joiner = etcd.prepare_joiner(true);
+    let url = etcd[joiner].peer_url();
     let learner = client.add_learner(&url).await.expect("a learner");
     assert!(learner.is_learner && !learner.has_started());
     assert_eq!(learner.peer_urls, std::slice::from_ref(&url));
@@ -27,8 +27,12 @@ async fn a_learner_joins_is_promoted_and_leaves_again() {
     client.sync().await.expect("synced");
     assert_eq!(client.endpoints(), first.client_urls);
 
-    let endpoint = etcd.join(&url);
-    until("it catches up", || async { client.promote_member(learner.id).await.is_ok() }).await;
+    let endpoint = etcd[joiner].start().await_ready().address().to_owned();
+    until("it catches up", || async {
+        let promoted = client.promote_member(learner.id).await;
+        promoted.inspect_err(|error| assert_eq!(*error, Error::LearnerNotReady)).is_ok()
+    })
+    .await;
     let members = client.members().serializable().await.expect("members");
     let joined = members.iter().find(|member| member.id == learner.id).expect("the new one");
     assert_eq!((joined.name.as_str(), joined.is_learner), ("m2", false));
@@ -37,7 +41,10 @@ async fn a_learner_joins_is_promoted_and_leaves_again() {
     let moved = url.replace("127.0.0.1", "localhost");
     client.update_member(learner.id, &moved).await.expect("another URL");
     assert!(client.members().await.expect("members").iter().any(|member| member.peer_urls == [moved.clone()]));
-    until("it may go", || async { client.remove_member(learner.id).await.is_ok() }).await;
+    until("it may go", || async {
+        client.remove_member(learner.id).await.inspect_err(|error| assert_eq!(*error, Error::Unhealthy)).is_ok()
+    })
+    .await;
     assert_eq!(client.members().await.expect("members").len(), 1);
     assert_eq!(client.remove_member(learner.id).await, Err(Error::MemberNotFound));
 }
@@ -45,13 +52,12 @@ async fn a_learner_joins_is_promoted_and_leaves_again() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_learner_among_the_endpoints_does_not_fail_a_login() {
-    let mut etcd = Etcd::start_with(1, &["--bcrypt-cost=4"]).await;
-    let (client, voter) = (etcd.client(), etcd.endpoints[0].clone());
-    let url = format!("http://{}", free_address());
+    let mut etcd = etcd_cluster(1, &["--bcrypt-cost=4"]);
+    let (client, voter) = (etcd.full_client(), etcd[0].address().to_owned());
+    let joiner = etcd.prepare_joiner(true);
+    let url = etcd[joiner].peer_url();
     client.add_learner(&url).await.expect("a learner");
-    let learner = etcd.join(&url);
-    let direct = Client::new(&learner).expect("an address");
-    until("the learner serves", || async { direct.get("key").serializable().await.is_ok() }).await;
+    let learner = etcd[joiner].start().await_ready().address().to_owned();
     let auth = client.auth();
     auth.add_user("root", "secret").await.expect("a user");
     auth.add_role("root").await.expect("a role");
@@ -68,15 +74,15 @@ async fn a_learner_among_the_endpoints_does_not_fail_a_login() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn an_invalid_peer_url_is_rejected() {
-    let etcd = Etcd::start(1).await;
-    assert_eq!(etcd.client().add_member("no url").await, Err(Error::MemberBadUrls));
+    let etcd = etcd_cluster(1, &[]);
+    assert_eq!(etcd.full_client().add_member("no url").await, Err(Error::MemberBadUrls));
 }
 
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn endpoint_sync_tracks_the_serving_members() {
-    let etcd = Etcd::start(3).await;
-    let mut all: Vec<String> = etcd.endpoints.iter().map(|endpoint| format!("http://{endpoint}")).collect();
+    let etcd = etcd_cluster(3, &[]);
+    let mut all: Vec<String> = etcd.endpoints().iter().map(|endpoint| format!("http://{endpoint}")).collect();
     all.sort();
     let sorted = |client: &Client| {
         let mut endpoints = client.endpoints();
@@ -84,12 +90,12 @@ async fn endpoint_sync_tracks_the_serving_members() {
         endpoints
     };
 
-    let client = Client::new(&etcd.endpoints[0]).expect("an address");
+    let client = Client::new(etcd[0].address()).expect("an address");
     client.sync().await.expect("synced");
     assert_eq!(sorted(&client), all);
     client.get("still there").await.expect("the new endpoints serve");
 
-    let builder = Client::builder(&etcd.endpoints[1]).sync_every(Duration::from_millis(50));
+    let builder = Client::builder(etcd[1].address()).sync_every(Duration::from_millis(50));
     let following = builder.build().expect("an address");
     following.get("begins with the first call").await.expect("served");
     until("it follows", || async { sorted(&following) == all }).await;

@@ -4,15 +4,15 @@ use crate::common::until;
 use crate::mock::{Reply, framed, serve};
 use cetera_etcd::raw::proto::etcdserverpb::SnapshotResponse;
 use cetera_etcd::{AlarmKind, Client, Error};
-use cetera_testbed::etcd::{Etcd, etcdutl};
+use cetera_testbed::etcd::{etcd_cluster, etcdutl};
 use cetera_testbed::shell::succeed;
 use std::sync::Arc;
 
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn members_report_their_status_and_transfer_leadership() {
-    let etcd = Etcd::start(3).await;
-    let client = etcd.client();
+    let etcd = etcd_cluster(3, &[]);
+    let client = etcd.full_client();
     let written = client.put("a", "b").await.expect("written").revision();
 
     let mut leaders = 0;
@@ -40,7 +40,7 @@ async fn members_report_their_status_and_transfer_leadership() {
 
     // Whichever endpoint is asked first.
     client.move_leader(follower).await.expect("handed on");
-    let member = client.member_at(&etcd.endpoints[0]).expect("an address");
+    let member = client.member_at(etcd[0].address()).expect("an address");
     until("it leads", || async { member.status().await.is_ok_and(|status| status.leader == Some(follower)) }).await;
     assert_eq!(client.move_leader(7).await, Err(Error::BadLeaderTransferee));
 }
@@ -48,8 +48,8 @@ async fn members_report_their_status_and_transfer_leadership() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_full_member_raises_an_alarm_until_it_is_disarmed() {
-    let etcd = Etcd::start_with(1, &["--quota-backend-bytes=200000"]).await;
-    let client = etcd.client();
+    let etcd = etcd_cluster(1, &["--quota-backend-bytes=200000"]);
+    let client = etcd.full_client();
     let mut written = Ok(());
     while written.is_ok() {
         written = client.put("big", vec![b'x'; 50_000]).await.map(drop);
@@ -64,9 +64,9 @@ async fn a_full_member_raises_an_alarm_until_it_is_disarmed() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_downgrade_is_validated_enabled_and_canceled() {
-    let etcd = Etcd::start(1).await;
-    let client = etcd.client();
-    let member = client.member_at(&etcd.endpoints[0]).expect("an address");
+    let etcd = etcd_cluster(1, &[]);
+    let client = etcd.full_client();
+    let member = client.member_at(etcd[0].address()).expect("an address");
     let version = client.cancel_downgrade().await.expect("the version");
     let (major, minor) = version.split_once('.').expect("a version");
     let before = format!("{major}.{}", minor.split('.').next().and_then(|n| n.parse::<u32>().ok()).expect("3.x") - 1);
@@ -84,12 +84,12 @@ async fn a_downgrade_is_validated_enabled_and_canceled() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_saved_snapshot_is_complete_and_etcd_restores_it() {
-    let etcd = Etcd::start(1).await;
-    let client = etcd.client();
+    let etcd = etcd_cluster(1, &[]);
+    let client = etcd.full_client();
     for i in 0..100 {
         client.put(format!("key{i}"), vec![b'x'; 10_000]).await.expect("written");
     }
-    let member = client.member_at(&etcd.endpoints[0]).expect("an address");
+    let member = client.member_at(etcd[0].address()).expect("an address");
     // A new cluster notes it after a moment.
     let has_version = async || member.snapshot().await.is_ok_and(|snapshot| !snapshot.version().is_empty());
     until("its data has a version", has_version).await;
@@ -117,8 +117,8 @@ async fn a_saved_snapshot_is_complete_and_etcd_restores_it() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_failed_save_leaves_no_file() {
-    let etcd = Etcd::start(1).await;
-    let member = etcd.client().member_at(&etcd.endpoints[0]).expect("an address");
+    let etcd = etcd_cluster(1, &[]);
+    let member = etcd.full_client().member_at(etcd[0].address()).expect("an address");
     let directory = tempfile::tempdir().expect("a directory");
 
     let nowhere = directory.path().join("no such directory").join("backup.db");

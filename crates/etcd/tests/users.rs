@@ -4,7 +4,7 @@ use cetera_etcd::raw::RetryPolicy;
 use cetera_etcd::raw::proto::etcdserverpb::{self as pb, request_op::Request as Op};
 use cetera_etcd::raw::proto::{authpb, services::MethodId};
 use cetera_etcd::{Access, Client, Error, Permission};
-use cetera_testbed::etcd::Etcd;
+use cetera_testbed::etcd::etcd_cluster;
 use cetera_testing::{Options, Server};
 
 #[tokio::test]
@@ -17,8 +17,8 @@ async fn roles_determine_a_users_permissions() {
 #[tokio::test]
 #[ignore = "needs REAL_ETCD"]
 async fn etcd_enforces_the_same_roles() {
-    let etcd = Etcd::start(1).await;
-    users_and_roles(&etcd.client(), &etcd.endpoints).await;
+    let etcd = etcd_cluster(1, &[]);
+    users_and_roles(&etcd.full_client(), &etcd.endpoints()).await;
 }
 
 /// W-7.
@@ -98,8 +98,8 @@ async fn every_rpc_is_denied_as_in_etcd() {
     let server = Server::start().expect("a server");
     let ours = answers(server.endpoint()).await;
     assert!(ours.iter().any(|answer| answer.ends_with("permission denied")), "{ours:#?}");
-    let etcd = Etcd::start(1).await;
-    let theirs = answers(&etcd.endpoints[0]).await;
+    let etcd = etcd_cluster(1, &[]);
+    let theirs = answers(etcd[0].address()).await;
     let differ: Vec<_> = ours.iter().zip(&theirs).filter(|(ours, theirs)| ours != theirs).collect();
     assert!(differ.is_empty() && ours.len() == theirs.len(), "ours and etcd's: {differ:#?}");
 }
@@ -213,8 +213,8 @@ async fn check_signed_tokens(with_etcd: bool) {
     let kind = format!("jwt,sign-method=ES256,priv-key={}", key.display());
     let server = Options::new().flag("auth-token", &kind).start().expect("a server");
     let mut endpoints = vec![server.endpoint().to_string()];
-    let etcd = if with_etcd { Some(Etcd::start_with(1, &["--auth-token", &kind]).await) } else { None };
-    endpoints.extend(etcd.iter().flat_map(|etcd| etcd.endpoints.clone()));
+    let etcd = if with_etcd { Some(etcd_cluster(1, &["--auth-token", &kind])) } else { None };
+    endpoints.extend(etcd.iter().flat_map(|etcd| etcd.endpoints()));
     let mut tokens = Vec::new();
     for endpoint in &endpoints {
         let open = Client::new(endpoint).expect("an address");
@@ -247,13 +247,13 @@ async fn check_signed_tokens(with_etcd: bool) {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_member_client_authenticates_too() {
-    let etcd = Etcd::start(1).await;
-    let auth = etcd.client().auth();
+    let etcd = etcd_cluster(1, &[]);
+    let auth = etcd.full_client().auth();
     auth.add_user("root", "root's").await.expect("a user");
     auth.grant_role("root", "root").await.expect("granted");
     auth.enable().await.expect("enabled");
-    let root = Client::builder(&etcd.endpoints).user("root", "root's").build().expect("a client");
-    let member = root.member_at(&etcd.endpoints[0]).expect("an address");
+    let root = Client::builder(etcd.endpoints()).user("root", "root's").build().expect("a client");
+    let member = root.member_at(etcd[0].address()).expect("an address");
     member.hash_kv(0).await.expect("allowed");
     member.snapshot().await.expect("allowed, on a stream");
 }

@@ -7,7 +7,8 @@ mod store;
 use std::path::Path;
 use std::process::Command;
 
-use cetera_testbed::etcd::{Etcd, etcdutl};
+use cetera_testbed::Cluster;
+use cetera_testbed::etcd::{etcd_cluster, etcdutl};
 use cetera_testbed::process::Place;
 use cetera_testbed::shell::succeed;
 use cetera_testing::{Options, Server};
@@ -55,8 +56,8 @@ fn keeping_alarms() -> Options {
 }
 
 /// Restores a snapshot of an etcd to a member, and that one's to an etcd: all three tell the same.
-async fn go_round(etcd: &Etcd, user: Option<(&'static str, &'static str)>, folder: &Path) {
-    let from = etcd.endpoints[0].as_str();
+async fn go_round(etcd: &Cluster, user: Option<(&'static str, &'static str)>, folder: &Path) {
+    let from = etcd[0].address();
     let [theirs, data, again] = ["theirs", "member", "again"].map(|name| folder.join(name));
     save(from, user, &theirs).await;
     assert_same_output(&theirs);
@@ -77,11 +78,11 @@ async fn go_round(etcd: &Etcd, user: Option<(&'static str, &'static str)>, folde
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn an_etcd_snapshot_restores_into_cetera_and_back() {
     for seed in 1..=3 {
-        let etcd = Etcd::start(1).await;
+        let etcd = etcd_cluster(1, &[]);
         let folder = tempfile::tempdir().expect("a folder");
-        fill(&etcd.client(), seed).await;
+        fill(&etcd.full_client(), seed).await;
         if seed > 1 {
-            guard(&etcd.endpoints[0], seed).await;
+            guard(etcd[0].address(), seed).await;
         }
         go_round(&etcd, ROOT.filter(|_| seed > 1), folder.path()).await;
     }
@@ -92,10 +93,10 @@ async fn an_etcd_snapshot_restores_into_cetera_and_back() {
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn many_keys_survive_a_round_trip() {
     let keys = std::env::var("ROUND_TRIP_KEYS").map_or(5_000, |keys| keys.parse().expect("a number of keys"));
-    let etcd = Etcd::start(1).await;
+    let etcd = etcd_cluster(1, &[]);
     let folder = tempfile::tempdir().expect("a folder");
-    fill_many(&etcd.client(), keys).await;
-    guard(&etcd.endpoints[0], 1).await;
+    fill_many(&etcd.full_client(), keys).await;
+    guard(etcd[0].address(), 1).await;
     go_round(&etcd, ROOT, folder.path()).await;
 }
 
@@ -103,13 +104,13 @@ async fn many_keys_survive_a_round_trip() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_revision_bump_matches_etcd() {
-    let etcd = Etcd::start(1).await;
+    let etcd = etcd_cluster(1, &[]);
     let folder = tempfile::tempdir().expect("a folder");
     let theirs = folder.path().join("theirs");
-    etcd.client().put("a", "1").await.expect("a key");
-    etcd.client().put("b", "2").await.expect("a key");
-    etcd.client().delete("a").await.expect("a deletion");
-    save(&etcd.endpoints[0], None, &theirs).await;
+    etcd.full_client().put("a", "1").await.expect("a key");
+    etcd.full_client().put("b", "2").await.expect("a key");
+    etcd.full_client().delete("a").await.expect("a deletion");
+    save(etcd[0].address(), None, &theirs).await;
     let raise = ["snapshot", "restore", "--bump-revision=1000", "--mark-compacted", "--data-dir"];
     let [one, other] = ["ours", "etcds"].map(|name| folder.path().join(name));
     succeed(ours().args(raise).arg(&one).arg(&theirs));

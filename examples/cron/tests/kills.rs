@@ -1,14 +1,16 @@
 //! Workers and members are killed, paused and started again under load, and each tick has one result all the same.
 //!
-//! Takes half a minute; `cargo test -p cetera-cron --test kills -- --minutes 10` goes on for longer. The members are this
-//! very program, started anew.
+//! The test takes half a minute, or `CRON_MINUTES` minutes. Its members are copies of the test program.
+
+#![cfg(target_os = "linux")]
 
 use cetera_etcd::{Client, Event};
 use cetera_rng::Rng;
-use cetera_testbed::process::{Launch, Place, Server};
+use cetera_testbed::Cluster;
 use chrono::{DateTime, Utc};
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
-use std::fs::{File, read_to_string};
+use std::fs::{File, Permissions, read_to_string};
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -16,7 +18,7 @@ use std::time::Duration;
 use tokio::select;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Set for those copies of this program that are members.
+/// Holds the arguments, one per line, of a copy that runs as a member.
 const MEMBER: &str = "CETERA_CRON_MEMBER";
 /// How long faults go on unless told otherwise.
 const SHORT: Duration = Duration::from_secs(10);
@@ -27,12 +29,13 @@ const PAUSE: Duration = Duration::from_millis(20);
 const WORKERS: usize = 3;
 const MEMBERS: usize = 3;
 
-fn main() {
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    if std::env::var_os(MEMBER).is_some() {
-        std::process::exit(cetera_server::main(args.into_iter().map(Into::into).collect()));
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn each_tick_has_one_result_despite_kills() {
+    if let Ok(args) = std::env::var(MEMBER) {
+        std::process::exit(cetera_server::main(args.lines().map(Into::into).collect()));
     }
-    let minutes = args.iter().position(|arg| arg == "--minutes").and_then(|n| args.get(n + 1));
+    let minutes = std::env::var("CRON_MINUTES");
     let length = minutes.map_or(SHORT, |n| Duration::from_secs(60 * n.parse::<u64>().expect("a number of minutes")));
     // One thread: what it starts is killed when it ends.
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(run(length));
@@ -40,8 +43,8 @@ fn main() {
 
 async fn run(length: Duration) {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut members = Members::start(dir.path());
-    let client = Client::builder(members.endpoints()).wait_for_connection().build().expect("endpoints");
+    let cluster = start_cluster(dir.path());
+    let client = cluster.full_client();
     // Who runs it, and how often: the shell's parent is the worker.
     let runs = dir.path().join("runs");
     let slow = format!("*/3 * * * * * echo $PPID >> {}; sleep 1", runs.display());
@@ -49,10 +52,10 @@ async fn run(length: Duration) {
         client.put(format!("/cron/jobs/{job}"), line).await.expect("a job");
     }
 
-    let mut workers = Workers::start(dir.path(), members.endpoints());
+    let mut workers = Workers::start(dir.path(), cluster.endpoints().join(","));
     let faults =
-        async { tokio::join!(workers.disturb_those_at_work(&client, &runs, length), members.kill_and_start(length)) };
-    let (disturbed, ()) = select! {
+        async { tokio::join!(workers.disturb_those_at_work(&client, &runs, length), kill_and_start(&cluster, length)) };
+    let (disturbed, kills) = select! {
         disturbed = faults => disturbed,
         () = load(&client) => unreachable!("it goes on"),
     };
@@ -63,7 +66,6 @@ async fn run(length: Duration) {
         println!("{job}: {count} ticks, each with one result");
     }
     let begun = pids(&runs).len();
-    let kills = members.kills;
     println!("{disturbed} workers were killed or paused at work, {kills} members killed; slow was begun {begun} times");
     is_killed_on_request(&client).await;
 }
@@ -198,45 +200,30 @@ impl Drop for Workers {
     }
 }
 
-struct Members {
-    launches: Vec<Launch>,
-    running: Vec<Option<Server>>,
-    kills: usize,
+/// Starts members through a script that hides their arguments from the test harness.
+fn start_cluster(dir: &Path) -> Cluster {
+    let (script, program) = (dir.join("member"), std::env::current_exe().expect("this program"));
+    let run = format!("exec '{}' --ignored --nocapture", program.display());
+    std::fs::write(&script, format!("#!/bin/sh\nexport {MEMBER}=\"$(printf '%s\\n' \"$@\")\"\n{run}\n"))
+        .expect("a file");
+    std::fs::set_permissions(&script, Permissions::from_mode(0o755)).expect("an executable file");
+    Cluster::start(script, MEMBERS, &[])
 }
 
-impl Members {
-    fn start(dir: &Path) -> Members {
-        let program = std::env::current_exe().expect("this program");
-        let launch = |place: Place| {
-            let mut launch = Launch::at(&program, &dir.join(&place.name), place).expect("a directory");
-            launch.env.push((MEMBER.to_string(), String::new()));
-            launch
-        };
-        let launches: Vec<Launch> = Place::group(MEMBERS, 0).expect("free ports").into_iter().map(launch).collect();
-        let running = launches.iter().map(|launch| Some(launch.start().expect("a member"))).collect();
-        Members { launches, running, kills: 0 }
-    }
-
-    fn endpoints(&self) -> String {
-        self.launches.iter().map(Launch::address).collect::<Vec<_>>().join(",")
-    }
-
-    /// Kills one after the other, now and then all, and starts them again.
-    async fn kill_and_start(&mut self, length: Duration) {
-        let (begun, mut rng) = (Instant::now(), Rng::new(2));
-        while begun.elapsed() < length {
-            sleep(Duration::from_millis(rng.within(500, 4000))).await;
-            let one = rng.within(0, MEMBERS as u64) as usize;
-            let chosen = if rng.chance(20) { 0..MEMBERS } else { one..one + 1 };
-            for member in &mut self.running[chosen.clone()] {
-                let running = member.take().expect("it was started");
-                running.kill().expect("it ran until now");
-                self.kills += 1;
-            }
-            sleep(Duration::from_millis(rng.within(0, 1500))).await;
-            for n in chosen {
-                self.running[n] = Some(self.launches[n].start().expect("a member"));
-            }
+/// Repeatedly kills and restarts one member, or sometimes all. Returns the number of kills.
+async fn kill_and_start(cluster: &Cluster, length: Duration) -> usize {
+    let (begun, mut rng, mut kills) = (Instant::now(), Rng::new(2), 0);
+    while begun.elapsed() < length {
+        sleep(Duration::from_millis(rng.within(500, 4000))).await;
+        let one = rng.within(0, MEMBERS as u64) as usize;
+        let chosen = &cluster[if rng.chance(20) { 0..MEMBERS } else { one..one + 1 }];
+        for member in chosen {
+            member.check_running().expect("it ran until now");
+            member.kill();
+            kills += 1;
         }
+        sleep(Duration::from_millis(rng.within(0, 1500))).await;
+        chosen.iter().for_each(|member| _ = member.start());
     }
+    kills
 }

@@ -118,7 +118,9 @@ pub(crate) async fn start_learner(leader: &Member, learner: &Member) -> Result<(
                 return Ok((response.member.ok_or("the response does not name the new member")?.id, sent));
             }
             // A cluster rejects new members until its peers have been connected for a few seconds.
-            Err(_) if Instant::now() < deadline => sleep(SAMPLE_INTERVAL * 10).await,
+            Err(error) if error.message().contains("unhealthy cluster") && Instant::now() < deadline => {
+                sleep(SAMPLE_INTERVAL * 10).await
+            }
             Err(error) => return Err(format!("cannot add the learner: {error}")),
         }
     }

@@ -1,6 +1,7 @@
-//! Starts and stops one member's process, and checks its health.
+//! Tracks one member's faults and replacements, and checks its health.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Deref;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::ExitStatus;
@@ -32,8 +33,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(1000);
 /// A cluster member, across restarts and replacements.
 #[derive(Debug)]
 pub struct Member {
-    /// The configuration of its first start.
-    pub launch: Launch,
+    /// Its `launch` is the configuration of the first start.
+    process: cetera_testbed::Member,
     /// The etcd binary, while this is an etcd member of a mixed cluster. It runs instead of the program in `launch`.
     pub etcd: RefCell<Option<PathBuf>>,
     /// How often it was replaced by a member with an empty directory.
@@ -42,7 +43,6 @@ pub struct Member {
     pub is_removed: Cell<bool>,
     /// It is joining or being removed, so it may exit on its own.
     pub in_transition: Cell<bool>,
-    server: RefCell<Option<Server>>,
     /// A fault holds the [`ProcessLock`].
     busy: Cell<bool>,
     /// The number of starts so far, which identifies the current process.
@@ -82,15 +82,24 @@ impl Drop for ProcessLock<'_> {
     }
 }
 
+impl Deref for Member {
+    type Target = cetera_testbed::Member;
+
+    fn deref(&self) -> &Self::Target {
+        &self.process
+    }
+}
+
 impl Member {
     pub fn new(launch: Launch, hooks: Hooks, disk: Option<Disk>) -> Member {
+        let mut process = cetera_testbed::Member::new(launch);
+        process.user = Some((ROOT.to_owned(), ROOT.to_owned()));
         Member {
-            launch,
+            process,
             etcd: RefCell::new(None),
             replaced: Cell::new(0),
             is_removed: Cell::new(false),
             in_transition: Cell::new(false),
-            server: RefCell::new(None),
             busy: Cell::new(false),
             starts: Cell::new(0),
             hooks,
@@ -194,11 +203,6 @@ impl Member {
         }
     }
 
-    /// Returns its advertised peer URL. A member that uses TLS with clients also uses it with peers.
-    pub fn peer_url(&self) -> String {
-        format!("{}://{}", if self.launch.is_secure { "https" } else { "http" }, self.launch.place.advertised)
-    }
-
     /// Starts the process without waiting for it to serve.
     pub fn start(&self) -> Result<(), String> {
         let mut launch = self.current_launch();
@@ -208,7 +212,7 @@ impl Member {
         if self.is_replacement() && !self.has_flag(AUTO) {
             launch.flags.extend(["--initial-cluster-state", "existing"].map(str::to_owned));
         }
-        self.start_as(&launch)
+        self.start_counted(&launch)
     }
 
     /// Runs it with its original flags on a temporarily emptied directory. Returns its status if it exits within
@@ -217,14 +221,14 @@ impl Member {
         let (data, aside) = (self.data_dir(), self.data_dir().with_file_name("aside"));
         let moved = |error: std::io::Error| format!("{}: {error}", data.display());
         std::fs::rename(&data, &aside).map_err(moved)?;
-        self.start_as(&self.current_launch())?;
+        self.start_counted(&self.current_launch())?;
         let started = Instant::now();
         let mut ended = None;
         while ended.is_none() && started.elapsed() < time_limit {
             sleep(PAUSE).await;
             ended = self.try_wait();
         }
-        *self.server.borrow_mut() = None;
+        self.process.kill();
         match std::fs::remove_dir_all(&data) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(moved(error)),
             _ => {}
@@ -233,18 +237,16 @@ impl Member {
         Ok(ended)
     }
 
-    fn start_as(&self, launch: &Launch) -> Result<(), String> {
-        let server = launch.start();
-        let server = server.map_err(|error| format!("{}: {error}", launch.program.display()))?;
+    fn start_counted(&self, launch: &Launch) -> Result<(), String> {
+        self.try_start(launch)?;
         self.starts.set(self.starts.get() + 1);
         self.note_disk_faults();
-        *self.server.borrow_mut() = Some(server);
         Ok(())
     }
 
     /// Sends SIGKILL. Fails if the process has already exited.
     pub fn kill(&self) -> Result<(), Exit> {
-        match self.server.borrow_mut().take() {
+        match self.detach() {
             Some(server) => server.kill().map_err(|status| self.classify(status)),
             None => Ok(()),
         }
@@ -253,7 +255,7 @@ impl Member {
     /// Sends SIGTERM. Returns the status if the process exits within `time_limit`.
     pub async fn terminate(&self, time_limit: Duration) -> Option<ExitStatus> {
         self.terminated_start.set(self.starts.get());
-        self.server.borrow_mut().as_mut()?.terminate();
+        self.with_server(Server::terminate)?;
         let started = Instant::now();
         while started.elapsed() < time_limit {
             if let Some(status) = self.try_wait() {
@@ -275,38 +277,17 @@ impl Member {
         self.faulty_start.get() == self.starts.get()
     }
 
-    /// Sends SIGSTOP.
-    pub fn pause(&self) {
-        if let Some(server) = &mut *self.server.borrow_mut() {
-            server.pause();
-        }
-    }
-
-    /// Sends SIGCONT.
-    pub fn resume(&self) {
-        if let Some(server) = &mut *self.server.borrow_mut() {
-            server.resume();
-        }
-    }
-
     /// Reaps the process if it has exited on its own.
     pub fn exited(&self) -> Option<Exit> {
         self.try_wait().map(|status| self.classify(status))
     }
 
     fn try_wait(&self) -> Option<ExitStatus> {
-        let mut server = self.server.borrow_mut();
-        let status = server.as_mut()?.ended()?;
-        *server = None;
-        Some(status)
+        self.with_server(Server::ended)?.inspect(|_| self.process.kill())
     }
 
     pub fn pid(&self) -> Option<u32> {
-        self.server.borrow().as_ref().map(Server::pid)
-    }
-
-    pub fn is_running(&self) -> bool {
-        self.server.borrow().is_some()
+        self.with_server(|server| server.pid())
     }
 
     /// Connects with root permissions.
@@ -323,22 +304,14 @@ impl Member {
         }
     }
 
-    /// Waits until it serves a linearizable read, and returns how long that took.
-    pub async fn await_serving(&self, time_limit: Duration) -> Result<Duration, String> {
+    /// Waits until it is ready. The harness may restart it meanwhile, and judges its exits separately.
+    pub async fn await_serving(&self, time_limit: Duration) -> Result<(), String> {
         let started = Instant::now();
-        let mut last = "no connection".to_owned();
         loop {
-            if let Some(conn) = self.dial(REQUEST_TIMEOUT).await {
-                let read = pb::RangeRequest { key: "k".into(), count_only: true, ..Default::default() };
-                match conn.call::<_, pb::RangeResponse>(MethodId::Range, &read, REQUEST_TIMEOUT).await {
-                    Reply::Done(_) => return Ok(started.elapsed()),
-                    Reply::Refused(text) | Reply::Unknown { text, .. } => last = text,
-                }
+            match self.try_ready(time_limit.saturating_sub(started.elapsed())).await {
+                Err(_) if started.elapsed() < time_limit => sleep(PAUSE).await,
+                outcome => return outcome,
             }
-            if started.elapsed() > time_limit {
-                return Err(format!("{} did not serve within {time_limit:?}: {last}", self.launch.place.name));
-            }
-            sleep(PAUSE).await;
         }
     }
 

@@ -1,8 +1,9 @@
 //! Provides the code that tests, benchmarks and the chaos tools share. [`process`] launches any server that accepts
-//! etcd's flags, and [`etcd`] builds clusters of real etcd on it.
+//! etcd's flags, and [`Cluster`] runs clusters of them.
 
 pub mod calls;
 pub mod cli;
+pub mod cluster;
 pub mod etcd;
 pub mod grpc;
 pub mod heap;
@@ -12,3 +13,5 @@ pub mod seaweedfs;
 pub mod shell;
 pub mod terminal;
 pub mod wait;
+
+pub use cluster::{Client, Cluster, Member};

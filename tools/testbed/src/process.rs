@@ -4,11 +4,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::mem::MaybeUninit;
-use std::net::{TcpListener, UdpSocket};
+use std::net::UdpSocket;
 use std::ops::{Deref, DerefMut};
-use std::os::fd::AsRawFd as _;
 use std::os::unix::net::UnixDatagram;
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::os::unix::process::ExitStatusExt as _;
+#[cfg(target_os = "linux")]
+use std::os::{fd::AsRawFd as _, unix::process::CommandExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use cetera_rng::Rng;
 pub use libc::{SIGCONT, SIGSTOP, SIGTERM, SIGUSR1};
+use tokio::net::TcpSocket;
 
 use crate::wait::{TIMEOUT, eventually};
 
@@ -38,11 +40,15 @@ pub struct Place {
 impl Place {
     /// Allocates loopback ports for a single member.
     pub fn alone() -> io::Result<Place> {
+        Place::named("m")
+    }
+
+    pub(crate) fn named(name: &str) -> io::Result<Place> {
         let client = format!("127.0.0.1:{}", free_port()?);
         let peer = format!("127.0.0.1:{}", free_port()?);
-        let cluster = format!("m=http://{peer}");
+        let cluster = format!("{name}=http://{peer}");
         let advertised = peer.clone();
-        Ok(Place { name: "m".to_owned(), client, peer, advertised, cluster, network: None })
+        Ok(Place { name: name.to_owned(), client, peer, advertised, cluster, network: None })
     }
 
     /// Allocates ports for `members` initial members (`m1`, `m2` and so on), and for `more` that can join in order.
@@ -79,6 +85,8 @@ pub struct Launch {
     pub log_level: &'static str,
     /// Whether clients use TLS. `flags` must then name a certificate.
     pub is_secure: bool,
+    /// Whether peers use TLS, which changes the scheme of every peer URL.
+    pub has_peer_tls: bool,
 }
 
 impl Launch {
@@ -100,6 +108,7 @@ impl Launch {
             place,
             log_level: "warn",
             is_secure: false,
+            has_peer_tls: false,
         })
     }
 
@@ -107,6 +116,20 @@ impl Launch {
     pub fn with_flags(mut self, flags: impl IntoIterator<Item: ToString>) -> Launch {
         self.flags.extend(flags.into_iter().map(|flag| flag.to_string()));
         self
+    }
+
+    /// Sets an environment variable.
+    pub fn set_env(&mut self, name: &str, value: impl ToString) {
+        self.env.push((name.to_owned(), value.to_string()));
+    }
+
+    /// Returns the advertised peer URL.
+    pub fn peer_url(&self) -> String {
+        format!("{}{}", self.peer_scheme(), self.place.advertised)
+    }
+
+    fn peer_scheme(&self) -> &'static str {
+        if self.has_peer_tls { "https://" } else { "http://" }
     }
 
     /// Returns the client endpoint: `host:port`, or an `https://` URL if clients use TLS.
@@ -117,8 +140,8 @@ impl Launch {
     /// Starts the server without waiting for it to serve.
     pub fn start(&self) -> io::Result<Server> {
         let client = format!("{}://{}", if self.is_secure { "https" } else { "http" }, self.place.client);
-        let peer = format!("http://{}", self.place.peer);
-        let advertised = format!("http://{}", self.place.advertised);
+        let (peer, advertised) = (format!("{}{}", self.peer_scheme(), self.place.peer), self.peer_url());
+        let cluster = self.place.cluster.replace("http://", self.peer_scheme());
         let mut command = Command::new(&self.program);
         if !self.inherits_env {
             command.env_clear();
@@ -128,9 +151,10 @@ impl Launch {
             .arg(&self.data_dir)
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &advertised])
-            .args(["--initial-cluster", &self.place.cluster].iter().filter(|_| !self.place.cluster.is_empty()))
+            .args(["--initial-cluster", &cluster].iter().filter(|_| !cluster.is_empty()))
             .args(&self.flags)
             .envs(self.env.iter().map(|(name, value)| (name, value)));
+        #[cfg(target_os = "linux")]
         if let Some(network) = self.place.network.clone() {
             // SAFETY: setns changes only the new process and is async-signal-safe.
             unsafe { command.pre_exec(move || check(libc::setns(network.as_raw_fd(), libc::CLONE_NEWNET))) };
@@ -170,14 +194,14 @@ fn check(result: libc::c_int) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// A running server. It is killed when it is dropped, or when the thread that started it ends.
+/// A running server. It is killed when it is dropped and, on Linux, when the thread that started it ends.
 #[derive(Debug)]
 pub struct Server {
     child: Guarded,
     pub started: Instant,
     log: PathBuf,
     /// The length of the log before this process started.
-    log_start: u64,
+    pub(crate) log_start: u64,
 }
 
 impl Server {
@@ -188,21 +212,17 @@ impl Server {
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         // A server must not outlive a test that panicked or was killed.
         // SAFETY: prctl with these arguments changes only the new process and is async-signal-safe.
-        unsafe { command.pre_exec(|| check(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL))) };
+        #[cfg(target_os = "linux")]
+        unsafe {
+            command.pre_exec(|| check(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL)))
+        };
         let started = Instant::now();
         Ok(Server { child: Guarded(command.spawn()?), started, log: log.to_owned(), log_start })
     }
 
     /// Returns the output since this process started.
     pub fn log(&self) -> String {
-        let mut bytes = Vec::new();
-        // A test may have removed the log along with the member's directory.
-        if let Ok(mut file) = File::open(&self.log) {
-            file.seek(SeekFrom::Start(self.log_start))
-                .and_then(|_| file.read_to_end(&mut bytes))
-                .expect("read the log");
-        }
-        String::from_utf8_lossy(&bytes).into_owned()
+        read_log(&self.log, self.log_start)
     }
 
     /// Waits for a complete log line that contains `text`, and returns it. Panics if the process exits first.
@@ -250,15 +270,6 @@ impl Server {
         }
     }
 
-    /// Suspends the process until [`Server::resume`].
-    pub fn pause(&mut self) {
-        self.signal(SIGSTOP);
-    }
-
-    pub fn resume(&mut self) {
-        self.signal(SIGCONT);
-    }
-
     /// Requests a clean shutdown without waiting for it.
     pub fn terminate(&mut self) {
         self.signal(SIGTERM);
@@ -299,6 +310,16 @@ impl Server {
         let kib = line.and_then(|rest| rest.split_whitespace().next()).and_then(|n| n.parse::<u64>().ok());
         kib.unwrap_or(0) * 1024
     }
+}
+
+/// Reads a log from the offset `start`.
+pub(crate) fn read_log(path: &Path, start: u64) -> String {
+    let mut bytes = Vec::new();
+    // A test may have removed the log along with the member's directory.
+    if let Ok(mut file) = File::open(path) {
+        file.seek(SeekFrom::Start(start)).and_then(|_| file.read_to_end(&mut bytes)).expect("read the log");
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Prints a log with its line breaks in a failure message.
@@ -348,8 +369,8 @@ static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 /// UDP sockets on the latest of those ports, which keep other test processes from choosing them.
 static RESERVED: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 
-/// Covers the servers that a process runs at once, and stays far below the limit on open files.
-const RESERVED_MAX: usize = 256;
+/// Covers the servers that a process runs at once, and stays below the limit on open files, which is 256 on macOS.
+const RESERVED_MAX: usize = if cfg!(target_os = "linux") { 256 } else { 64 };
 
 /// Returns a loopback `host:port` that nothing listens on.
 pub fn free_address() -> String {
@@ -365,9 +386,9 @@ pub(crate) fn free_port() -> io::Result<u16> {
     const PAST: u64 = 20_000;
     const TRIES: usize = 200;
     let mut allocated = ALLOCATED.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut rng = Rng::new(u64::from(std::process::id()) ^ since_boot() ^ ((allocated.len() as u64) << 40));
+    let mut rng = Rng::new(u64::from(std::process::id()) ^ now_ns() ^ ((allocated.len() as u64) << 40));
     let tries = std::iter::repeat_with(|| rng.within(FIRST, PAST) as u16).take(TRIES);
-    let free = |port: &u16| !allocated.contains(port) && TcpListener::bind(("127.0.0.1", *port)).is_ok();
+    let free = |port: &u16| !allocated.contains(port) && try_bind(*port).is_ok();
     let reserve = |port| Some((port, UdpSocket::bind(("127.0.0.1", port)).ok()?));
     let found = tries.filter_map(reserve).find(|(port, _)| free(port));
     let (port, reservation) = found.ok_or_else(|| io::Error::new(io::ErrorKind::AddrInUse, "no free port"))?;
@@ -378,9 +399,16 @@ pub(crate) fn free_port() -> io::Result<u16> {
     Ok(port)
 }
 
-fn since_boot() -> u64 {
-    let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
-    text.split_whitespace().next().and_then(|s| s.replace('.', "").parse().ok()).unwrap_or(0)
+/// Binds without listening. A process that another thread is starting briefly inherits the socket, and a listening one
+/// would keep the server from binding the port.
+fn try_bind(port: u16) -> io::Result<()> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(([127, 0, 0, 1], port).into())
+}
+
+fn now_ns() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos() as u64)
 }
 
 /// Returns the CPU time that the calling thread has used. Unlike elapsed time, it does not depend on the machine's load.

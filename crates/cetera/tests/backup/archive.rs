@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use cetera_testbed::wait::eventually;
+use cetera_testbed::{Cluster, Member};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::backup::fixture::Implementation::Cetera;
-use crate::backup::fixture::{Cluster, Member, eventually};
+use crate::programs::Implementation::Cetera;
 
 /// Makes elections and uploads quick, but leaves room for a loaded machine.
 pub(crate) const FAST: [&str; 5] = [
@@ -50,9 +51,9 @@ impl Archive {
 
     /// Starts a cluster that writes to this archive, and waits until it serves.
     pub(crate) fn cluster(&self, size: usize, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::new(size, flags);
-        cluster.members.iter_mut().for_each(|member| self.attach(member));
-        start(&mut cluster);
+        let mut cluster = Cluster::new(Cetera, size, flags);
+        cluster.iter_mut().for_each(|member| self.attach(member));
+        cluster.start_all().settle();
         cluster
     }
 
@@ -85,13 +86,6 @@ impl Archive {
     }
 }
 
-/// Starts all members as Cetera, and waits until they serve.
-#[track_caller]
-pub(crate) fn start(cluster: &mut Cluster) {
-    cluster.members.iter_mut().for_each(|member| member.start(Cetera));
-    cluster.members.iter_mut().for_each(Member::await_ready);
-}
-
 /// Returns the metric `cetera_backup_NAME`, where `name` includes any labels, or `None` if the member has none.
 pub(crate) fn metric(member: &Member, name: &str) -> Option<f64> {
     let (text, prefix) = (member.http_get("/metrics").ok()?, format!("cetera_backup_{name} "));
@@ -110,9 +104,9 @@ pub(crate) fn await_metric(member: &Member, name: &str, holds: impl Fn(f64) -> b
 /// Writes the key `archived`, and waits until that write can be restored. Returns its revision.
 #[track_caller]
 pub(crate) fn await_archived(cluster: &Cluster) -> i64 {
-    let revision = cluster.on_leader("a write", |client| client.put("archived", ""));
+    let revision = cluster[cluster.settle()].client().put("archived", "").unwrap();
     eventually(&format!("revision {revision} to be restorable"), || {
-        let leader = &cluster.members[cluster.leader()];
+        let leader = &cluster[cluster.leader()];
         match ["archived_revision", "restorable"].map(|name| metric(leader, name)) {
             [Some(archived), Some(1.0)] if archived >= revision as f64 => Ok(revision),
             metrics => Err(metrics),

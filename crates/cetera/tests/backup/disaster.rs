@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::backup::archive::{Archive, FAST, await_archived, await_metric, metric, start};
-use crate::backup::fixture::Implementation::Cetera;
-use crate::backup::fixture::{Cluster, Member};
+use cetera_testbed::Cluster;
+
+use crate::backup::archive::{Archive, FAST, await_archived, await_metric, metric};
 use crate::backup::history::{Snapshot, assert_same, read_keys};
 use crate::backup::load::{Load, PASSWORD, may_expire, scale};
 use crate::backup::recovery::{restore_cluster, windows};
+use crate::programs::Implementation::Cetera;
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
@@ -19,12 +20,12 @@ fn a_cluster_that_loses_every_disk_is_restored_and_replaced() {
     let mut lost = archive.cluster(3, &flags);
     let mut load = Load::start(&mut lost, 1);
     load.await_writes(10);
-    let (leader, begun) = (&lost.members[lost.leader()], load.history().revision());
+    let (leader, begun) = (&lost[lost.leader()], load.history().revision());
     let archived = await_metric(leader, "archived_revision", |revision| revision >= begun as f64) as i64;
     // The worst moment is just before the next upload.
     await_metric(leader, "lag_seconds", |seconds| seconds >= 4.0);
     let killed_at = Instant::now();
-    lost.members.iter_mut().for_each(Member::kill);
+    lost.kill_all();
     let writes = load.stop();
     drop(lost);
 
@@ -38,30 +39,29 @@ fn a_cluster_that_loses_every_disk_is_restored_and_replaced() {
     // Only a long run has a machine to itself.
     assert!(scale() == 1 || age <= Duration::from_secs(10));
 
-    let mut cluster = Cluster::new(3, &FAST);
+    let mut cluster = Cluster::new(Cetera, 3, &FAST);
     restore_cluster(&mut cluster, &report);
-    cluster.members.iter_mut().for_each(|member| archive.attach(member));
+    cluster.iter_mut().for_each(|member| archive.attach(member));
     cluster.set_user("root", PASSWORD);
-    start(&mut cluster);
+    cluster.start_all().settle();
     let seen = writes.iter().map(|write| write.revision).max().unwrap().max(load.history().revision());
-    let bumped = cluster.members[0].client().status().unwrap().header.unwrap().revision;
+    let bumped = cluster[0].client().status().unwrap().header.unwrap().revision;
     assert!(bumped > seen, "clients saw revision {seen}, but the cluster resumes at {bumped}");
     await_archived(&cluster);
     for old in 0..3 {
         let new = cluster.add(false);
         archive.attach(&mut cluster.members[new]);
-        cluster.members[new].start(Cetera);
-        cluster.members[new].await_ready();
+        cluster[new].start_as(Cetera).await_ready();
         await_archived(&cluster);
         cluster.remove(old);
-        std::fs::remove_dir_all(&cluster.members[old].launch.data_dir).unwrap();
+        std::fs::remove_dir_all(&cluster[old].launch.data_dir).unwrap();
     }
     let last = await_archived(&cluster);
-    let current = read_keys(&cluster.members[cluster.leader()].client(), last);
+    let current = read_keys(&cluster[cluster.leader()].client(), last);
     assert!(keys.values().all(|pair| may_expire(pair) || current.get(&pair.key) == Some(pair)));
     assert!(current.values().all(|pair| pair.key == "archived" || keys.get(&pair.key) == Some(pair)));
 
-    assert_eq!(metric(&cluster.members[cluster.leader()], "timeline"), Some(2.0));
+    assert_eq!(metric(&cluster[cluster.leader()], "timeline"), Some(2.0));
     assert_eq!(windows(&archive, 2).len(), 1);
     archive.json("verify", &["--timeline", "2"]);
     assert_same(
@@ -78,19 +78,19 @@ fn forcing_a_new_cluster_starts_a_timeline() {
     let mut cluster = archive.cluster(3, &FAST);
     let before = await_archived(&cluster);
     let survivor = cluster.leader();
-    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.kill_all();
     let member = &mut cluster.members[survivor];
     member.launch.flags.push("--force-new-cluster".to_owned());
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     await_metric(member, "timeline", |number| number == 2.0);
     await_archived(&cluster);
 
     // An ordinary restart continues the timeline.
     let member = &mut cluster.members[survivor];
     member.launch.flags.pop();
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     let after = await_archived(&cluster);
-    assert_eq!(metric(&cluster.members[survivor], "timeline"), Some(2.0));
+    assert_eq!(metric(&cluster[survivor], "timeline"), Some(2.0));
     for (timeline, revision, members) in [("1", before, 3), ("2", after, 1)] {
         archive.json("verify", &["--timeline", timeline]);
         let snapshot = Snapshot::read(&archive.restore(&["--timeline", timeline]).0);
@@ -103,21 +103,21 @@ fn an_unrelated_cluster_is_refused_and_keeps_serving() {
     let archive = Archive::new();
     let mut owner = archive.cluster(1, &FAST);
     await_archived(&owner);
-    owner.members[0].stop();
+    owner[0].stop();
     let before = files(&archive.root());
 
     let stranger = archive.cluster(1, &[&FAST[..], &["--backup-retention=1s"]].concat());
-    let member = &stranger.members[0];
+    let member = &stranger[0];
     await_metric(member, "failing{cause=\"foreign\"}", |failing| failing == 1.0);
     member.client().put("stranger", "").unwrap();
     await_metric(member, "lag_seconds", |seconds| seconds >= 2.0);
     assert_eq!(["timeline", "restorable"].map(|name| metric(member, name)), [Some(0.0); 2]);
     assert!(files(&archive.root()) == before, "the archive changed");
 
-    owner.members[0].restart(Cetera);
+    owner[0].restart_as(Cetera);
     let revision = await_archived(&owner);
     archive.json("verify", &[]);
-    let expected = read_keys(&owner.members[0].client(), revision);
+    let expected = read_keys(&owner[0].client(), revision);
     assert_same(&Snapshot::read(&archive.restore(&[]).0).keys, &expected, "at the latest point");
 }
 

@@ -1,12 +1,13 @@
 //! Tests that etcd restores what the archive holds, and that a member that came from etcd can be archived.
 
 use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::{Client, Cluster, Member};
 
 use crate::backup::archive::{Archive, FAST, await_archived};
-use crate::backup::fixture::Implementation::{Cetera, Etcd};
-use crate::backup::fixture::{Client, Cluster, cetera, etcdutl};
 use crate::backup::history::{Keys, Snapshot, assert_same, read_keys};
-use crate::backup::recovery::{member_flags, windows};
+use crate::backup::recovery::windows;
+use crate::programs::Implementation::{Cetera, Etcd};
+use crate::programs::cetera;
 
 const FLAGS: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
 
@@ -14,9 +15,9 @@ const FLAGS: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "
 #[ignore = "needs REAL_ETCD"]
 fn etcdutl_restores_a_base_and_a_restored_snapshot() {
     let (archive, mut cluster) = (Archive::new(), Cluster::start(Cetera, 1, &FLAGS));
-    let in_base = write(&cluster.members[0].client(), 1);
+    let in_base = write(&cluster[0].client(), 1);
     start_archiving(&archive, &mut cluster);
-    let client = cluster.members[0].client();
+    let client = cluster[0].client();
     let revision = windows(&archive, 1)[0].0;
     let base = std::fs::read_dir(archive.root().join("00000001/bases")).unwrap().next().unwrap().unwrap().path();
     let path = archive.dir.path().join("base.db").display().to_string();
@@ -34,15 +35,15 @@ fn etcdutl_restores_a_base_and_a_restored_snapshot() {
 #[ignore = "needs REAL_ETCD"]
 fn a_migrated_member_is_archived_before_and_after_finalization() {
     let (archive, mut cluster) = (Archive::new(), Cluster::start(Etcd, 1, &FLAGS));
-    write(&cluster.members[0].client(), 1);
+    write(&cluster[0].client(), 1);
     start_archiving(&archive, &mut cluster);
-    let client = cluster.members[0].client();
+    let client = cluster[0].client();
     let migrating = write(&client, 2);
     let before = read_keys(&client, await_archived(&cluster));
     assert_etcd_restores(&archive.restore(&[]).0, &before, 2);
     let at_migrating = read_keys(&client, migrating);
 
-    let endpoints = format!("--endpoints={}", cluster.members[0].launch.address());
+    let endpoints = format!("--endpoints={}", cluster[0].launch.address());
     cetera(&["migrate", "finalize", &endpoints]).unwrap();
     write(&client, 3);
     let after = read_keys(&client, await_archived(&cluster));
@@ -58,7 +59,7 @@ fn start_archiving(archive: &Archive, cluster: &mut Cluster) {
     let member = &mut cluster.members[0];
     member.launch.flags.extend(FAST.map(String::from));
     archive.attach(member);
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     await_archived(cluster);
 }
 
@@ -78,13 +79,9 @@ fn write(client: &Client, round: i64) -> i64 {
 /// Starts etcd from a snapshot, and checks its keys and the leases and users of `rounds` calls of [`write`].
 #[track_caller]
 fn assert_etcd_restores(snapshot: &str, expected: &Keys, rounds: usize) {
-    let mut cluster = Cluster::new(1, &FLAGS);
-    let member = &mut cluster.members[0];
-    let flags = member_flags(member);
-    let arguments = ["snapshot", "restore", snapshot].into_iter().chain(flags.iter().map(String::as_str));
-    etcdutl(&arguments.collect::<Vec<_>>()).unwrap();
-    member.restart(Etcd);
-    let client = member.client();
+    let member = Member::alone(Etcd, "m", &FLAGS);
+    member.restore(&mut Etcd.restore(snapshot));
+    let client = member.start().await_ready().client();
     assert_same(&read_keys(&client, 0), expected, snapshot);
     assert_eq!(client.call::<pb::LeaseLeasesResponse>("Lease/LeaseLeases", &()).unwrap().leases.len(), rounds);
     assert_eq!(client.call::<pb::AuthUserListResponse>("Auth/UserList", &()).unwrap().users.len(), rounds);

@@ -6,15 +6,16 @@ use cetera_bench::backup::PUBLIC_TEST_IDENTITY;
 use cetera_bolt::schema::Tables;
 use cetera_proto::etcdserverpb as pb;
 use cetera_rng::Rng;
+use cetera_testbed::Cluster;
 use cetera_testbed::seaweedfs::SeaweedFs;
+use cetera_testbed::wait::until;
 
-use crate::backup::archive::{Archive, FAST, await_archived, await_metric, start};
-use crate::backup::fixture::Implementation::Cetera;
-use crate::backup::fixture::{Cluster, until};
+use crate::backup::archive::{Archive, FAST, await_archived, await_metric};
 use crate::backup::history::{Snapshot, assert_same, read_keys};
 use crate::backup::load::{Load, PASSWORD, scale};
 use crate::backup::recovery::{restore_cluster, windows};
 use crate::backup::store_faults::{Directory, Outages, Proxy};
+use crate::programs::Implementation::Cetera;
 
 /// Makes members release their log often, so that an outage depends on what they retain for the archive.
 const SMALL_FILES: [(&str, &str); 2] =
@@ -50,9 +51,8 @@ fn restores_match_the_history(archive: &Archive, store: &mut dyn Outages) {
     let mut cluster = cluster(archive, 3, &[&base_interval], &[]);
     let first = await_archived(&cluster);
     // The load never revokes this lease.
-    cluster.on_leader("a lease", |client| {
-        client.call::<()>("Lease/LeaseGrant", &pb::LeaseGrantRequest { id: 0, ttl: 7200 })
-    });
+    let grant = pb::LeaseGrantRequest { id: 0, ttl: 7200 };
+    cluster[cluster.leader()].client().call::<()>("Lease/LeaseGrant", &grant).unwrap();
     let mut load = Load::start(&mut cluster, seed);
     for _ in 0..scale() {
         load.await_writes(60);
@@ -61,7 +61,7 @@ fn restores_match_the_history(archive: &Archive, store: &mut dyn Outages) {
         for kills_leader in [false, true] {
             await_archived(&cluster);
             store.during(&mut || {
-                await_metric(&cluster.members[cluster.leader()], "lag_seconds", |seconds| seconds >= 1.0);
+                await_metric(&cluster[cluster.leader()], "lag_seconds", |seconds| seconds >= 1.0);
                 load.await_writes(60);
                 if kills_leader {
                     kill_leader(&mut cluster, &load);
@@ -71,7 +71,7 @@ fn restores_match_the_history(archive: &Archive, store: &mut dyn Outages) {
     }
     load.await_writes(60);
     let writes = load.stop();
-    let live = || Snapshot::parse(&cluster.on_leader("a snapshot", |client| client.snapshot())).tables;
+    let live = || Snapshot::parse(&cluster[cluster.leader()].client().snapshot().unwrap()).tables;
     until("the short leases to expire", || live().leases.iter().all(|lease| lease.ttl >= 3600));
     let last = await_archived(&cluster);
     load.history().await_revision(last);
@@ -91,11 +91,11 @@ fn restores_match_the_history(archive: &Archive, store: &mut dyn Outages) {
     }
     println!("{restores} restores match a history of {last} revisions, with {} acknowledged puts", writes.len());
 
-    let mut restored = Cluster::new(1, &["--heartbeat-interval=50", "--election-timeout=500"]);
+    let mut restored = Cluster::new(Cetera, 1, &["--heartbeat-interval=50", "--election-timeout=500"]);
     restore_cluster(&mut restored, &archive.restore(&[]).1);
     restored.set_user("root", PASSWORD);
-    start(&mut restored);
-    let client = restored.members[0].client();
+    restored.start_all().settle();
+    let client = restored[0].client();
     assert_same(&read_keys(&client, 0), &load.history().at(last), "at the latest point");
     let (found, expected) = (Snapshot::parse(&client.snapshot().unwrap()).tables, live());
     let access = |tables: &Tables| format!("{:?}", (&tables.auth, &tables.users, &tables.roles));
@@ -110,7 +110,7 @@ fn a_long_outage_leaves_a_gap_and_a_new_base() {
     const BOUND: u64 = 65_536;
     let archive = Archive::new();
     let cluster = cluster(&archive, 1, &[], &[("CETERA_TEST_BACKUP_LOG_BYTES", &BOUND.to_string())]);
-    let (member, before) = (&cluster.members[0], await_archived(&cluster));
+    let (member, before) = (&cluster[0], await_archived(&cluster));
     let (client, mut lost) = (member.client(), 0);
     Directory::of(&archive).during(&mut || {
         await_metric(member, "errors_total", |errors| errors > 0.0);
@@ -143,35 +143,33 @@ fn a_long_outage_leaves_a_gap_and_a_new_base() {
 }
 
 fn cluster(archive: &Archive, size: usize, flags: &[&str], env: &[(&str, &str)]) -> Cluster {
-    let mut cluster = Cluster::new(size, &[&FAST, flags].concat());
+    let mut cluster = Cluster::new(Cetera, size, &[&FAST, flags].concat());
     for member in &mut cluster.members {
         archive.attach(member);
         member.launch.env.extend(SMALL_FILES.iter().chain(env).map(|&(name, value)| (name.into(), value.into())));
     }
-    start(&mut cluster);
+    cluster.start_all().settle();
     cluster
 }
 
 /// Kills the leader, and restarts it once its successor accepts writes.
 fn kill_leader(cluster: &mut Cluster, load: &Load) {
     let leader = cluster.leader();
-    cluster.members[leader].kill();
+    cluster[leader].kill();
     load.await_writes(20);
-    cluster.members[leader].start(Cetera);
-    cluster.members[leader].await_ready();
+    cluster[leader].start_as(Cetera).await_ready();
 }
 
 /// Returns each lease's ID, granted TTL and keys.
 fn leases(cluster: &Cluster) -> Vec<(i64, i64, Vec<bytes::Bytes>)> {
-    cluster.on_leader("the leases", |client| {
-        let mut leases = Vec::new();
-        for lease in client.call::<pb::LeaseLeasesResponse>("Lease/LeaseLeases", &())?.leases {
-            let request = pb::LeaseTimeToLiveRequest { id: lease.id, keys: true };
-            let mut response: pb::LeaseTimeToLiveResponse = client.call("Lease/LeaseTimeToLive", &request)?;
-            response.keys.sort();
-            leases.push((lease.id, response.granted_ttl, response.keys));
-        }
-        leases.sort();
-        Ok(leases)
-    })
+    let client = cluster[cluster.settle()].client();
+    let mut leases = Vec::new();
+    for lease in client.call::<pb::LeaseLeasesResponse>("Lease/LeaseLeases", &()).unwrap().leases {
+        let request = pb::LeaseTimeToLiveRequest { id: lease.id, keys: true };
+        let mut response: pb::LeaseTimeToLiveResponse = client.call("Lease/LeaseTimeToLive", &request).unwrap();
+        response.keys.sort();
+        leases.push((lease.id, response.granted_ttl, response.keys));
+    }
+    leases.sort();
+    leases
 }

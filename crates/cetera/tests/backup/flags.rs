@@ -3,9 +3,11 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::backup::archive::{Archive, FAST, await_archived, start};
-use crate::backup::fixture::Implementation::Cetera;
-use crate::backup::fixture::{Cluster, cetera};
+use cetera_testbed::Cluster;
+
+use crate::backup::archive::{Archive, FAST, await_archived};
+use crate::programs::Implementation::Cetera;
+use crate::programs::cetera;
 
 const SECRET: &str = "hunter2";
 const AGE_KEY: &str = "AGE-SECRET-KEY-1HUNTER2HUNTER2";
@@ -80,15 +82,15 @@ fn a_running_member_shows_neither_its_key_nor_an_overridden_url() {
     let archive = Archive::new();
     let (key, key_file) = (cetera_backup::generate_key().0, archive.dir.path().join("key"));
     std::fs::write(&key_file, &key).unwrap();
-    let mut cluster = Cluster::new(1, &FAST);
+    let mut cluster = Cluster::new(Cetera, 1, &FAST);
     let launch = &mut cluster.members[0].launch;
     launch.flags.extend(["--backup-url".to_owned(), format!("s3://id:{SECRET}@bucket")]);
     launch.flags.extend([format!("--backup-url=s3://bucket?key={SECRET}"), format!("--backup-url={}", archive.url)]);
     launch.env.push(("ETCD_BACKUP_KEY_FILE".to_owned(), key_file.display().to_string()));
     launch.env.push(("ETCD_BACKUP_RETENTION".to_owned(), "30d".to_owned()));
-    start(&mut cluster);
+    cluster.start_all().settle();
     await_archived(&cluster);
-    let member = &cluster.members[0];
+    let member = &cluster[0];
     let (log, vars) = (member.log(), member.http_get("/debug/vars").unwrap());
     assert!(log.contains(r#""backup-retention":"720h0m0s""#) && log.contains(r#""encrypted":true"#), "{log}");
     assert!(log.contains("on the same file system as this member's data"), "{log}");
@@ -101,6 +103,6 @@ fn a_running_member_shows_neither_its_key_nor_an_overridden_url() {
 #[test]
 fn a_member_without_the_flag_has_no_backup_metrics() {
     let cluster = Cluster::start(Cetera, 1, &[]);
-    let text = cluster.members[0].http_get("/metrics").unwrap();
+    let text = cluster[0].http_get("/metrics").unwrap();
     assert!(text.contains("etcd_server_has_leader 1") && !text.contains("cetera_backup_"));
 }

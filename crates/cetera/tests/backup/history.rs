@@ -8,11 +8,11 @@ use cetera_bolt::file::Database;
 use cetera_bolt::schema::{Records, Tables};
 use cetera_proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use cetera_proto::mvccpb::{Event, KeyValue, event::EventType};
+use cetera_testbed::Client;
 use cetera_testbed::calls::Transport as _;
 use cetera_testbed::grpc::GrpcTransport;
+use cetera_testbed::wait::until;
 use prost::Message as _;
-
-use crate::backup::fixture::{Client, until};
 
 /// The live keys at one revision.
 pub(crate) type Keys = BTreeMap<Bytes, KeyValue>;

@@ -11,8 +11,9 @@ use cetera_proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::R
 use cetera_proto::mvccpb::KeyValue;
 use cetera_rng::Rng;
 use cetera_testbed::calls::Status;
+use cetera_testbed::wait::until;
+use cetera_testbed::{Client, Cluster};
 
-use crate::backup::fixture::{Client, Cluster, until};
 use crate::backup::history::History;
 
 pub(crate) const PASSWORD: &str = "secret";
@@ -64,7 +65,7 @@ impl Load {
     /// Enables authentication and starts the clients.
     pub(crate) fn start(cluster: &mut Cluster, seed: u64) -> Load {
         enable_auth(cluster);
-        let addresses = cluster.members.iter().map(|member| member.launch.place.client.clone()).collect();
+        let addresses = cluster.iter().map(|member| member.launch.place.client.clone()).collect();
         let shared = Arc::new(Shared { addresses, ..Shared::default() });
         let writers = ["root", "root", GUEST].into_iter().zip(seed..).map(|(user, seed)| {
             let mut writer = Writer { shared: Arc::clone(&shared), rng: Rng::new(seed), user };
@@ -110,21 +111,16 @@ impl Drop for Load {
 
 fn enable_auth(cluster: &mut Cluster) {
     cluster.set_user("root", PASSWORD);
-    // An attempt may have succeeded without a response.
-    let allow_repeat = |outcome: Result<(), Status>| match outcome {
-        Err(status) if status.message.contains("already exists") => Ok(()),
-        outcome => outcome,
-    };
-    cluster.on_leader("authentication to be enabled", |client| {
-        for name in ["root", GUEST].map(String::from) {
-            let add = pb::AuthUserAddRequest { name: name.clone(), password: PASSWORD.into(), ..Default::default() };
-            allow_repeat(client.call("Auth/UserAdd", &add))?;
-            allow_repeat(client.call("Auth/RoleAdd", &pb::AuthRoleAddRequest { name: name.clone() }))?;
-            client
-                .call::<()>("Auth/UserGrantRole", &pb::AuthUserGrantRoleRequest { user: name.clone(), role: name })?;
-        }
-        client.call::<()>("Auth/AuthEnable", &())
-    });
+    let client = cluster[cluster.settle()].client();
+    for name in ["root", GUEST].map(String::from) {
+        let add = pb::AuthUserAddRequest { name: name.clone(), password: PASSWORD.into(), ..Default::default() };
+        client.call::<()>("Auth/UserAdd", &add).unwrap();
+        client.call::<()>("Auth/RoleAdd", &pb::AuthRoleAddRequest { name: name.clone() }).unwrap();
+        client
+            .call::<()>("Auth/UserGrantRole", &pb::AuthUserGrantRoleRequest { user: name.clone(), role: name })
+            .unwrap();
+    }
+    client.call::<()>("Auth/AuthEnable", &()).unwrap();
 }
 
 impl Shared {

@@ -2,10 +2,12 @@
 
 use std::process::Command;
 
+use cetera_testbed::Cluster;
+
 use crate::backup::archive::{Archive, FAST, await_archived, await_metric};
-use crate::backup::fixture::Implementation::{Cetera, Etcd};
-use crate::backup::fixture::{Cluster, Member, cetera};
 use crate::backup::history::{Snapshot, assert_same, read_keys};
+use crate::programs::Implementation::{Cetera, Etcd};
+use crate::programs::cetera;
 
 #[test]
 #[ignore = "needs REAL_ETCD"]
@@ -20,7 +22,7 @@ fn a_second_migration_starts_a_timeline() {
         let member = &mut cluster.members[0];
         member.launch.flags.push(FAST[2].to_owned());
         archive.attach(member);
-        member.restart(Cetera);
+        member.restart_as(Cetera);
         await_archived(cluster)
     };
     migrate(&mut cluster);
@@ -30,11 +32,11 @@ fn a_second_migration_starts_a_timeline() {
     std::fs::remove_dir_all(&dir).unwrap();
     assert!(Command::new("cp").arg("-a").args([&copy, &dir]).status().unwrap().success());
     member.launch.flags = etcd_flags;
-    member.restart(Etcd);
+    member.restart_as(Etcd);
     (0..20).for_each(|number| _ = member.client().put(&format!("kept/{number}"), "").unwrap());
     let revision = migrate(&mut cluster);
     let restored = Snapshot::read(&archive.restore(&["--timeline=2"]).0);
-    assert_same(&restored.keys, &read_keys(&cluster.members[0].client(), revision), "the second attempt");
+    assert_same(&restored.keys, &read_keys(&cluster[0].client(), revision), "the second attempt");
     archive.json("verify", &[]);
 }
 
@@ -45,14 +47,14 @@ fn a_rolling_migration_keeps_one_timeline() {
         (Archive::new(), Cluster::start(Etcd, 3, &["--heartbeat-interval=50", "--election-timeout=1000"]));
     for next in 0..2 {
         cluster.move_leader(2);
-        cluster.on_leader("a write", |client| client.put("etcd", ""));
+        cluster.despite_elections(|client| client.put("etcd", ""));
         let member = &mut cluster.members[next];
         member.launch.flags.push("--backup-interval=1s".to_owned());
         archive.attach(member);
-        member.restart(Cetera);
+        member.restart_as(Cetera);
         cluster.move_leader(next);
         await_archived(&cluster);
-        await_metric(&cluster.members[0], "timeline", |number| number == 1.0);
+        await_metric(&cluster[0], "timeline", |number| number == 1.0);
     }
     assert_eq!(archive.restore(&[]).1["timeline"], 1);
 }
@@ -63,12 +65,12 @@ fn a_survivor_that_is_older_than_the_archive_takes_it_over_but_does_not_hide_it(
     let mut cluster = archive.cluster(3, &FAST);
     await_archived(&cluster);
     let survivor = (cluster.leader() + 1) % 3;
-    cluster.members[survivor].stop();
+    cluster[survivor].stop();
     let newest = await_archived(&cluster);
-    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.kill_all();
     let member = &mut cluster.members[survivor];
     member.launch.flags.push("--force-new-cluster".to_owned());
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     member.await_log("the backup archive may have writes that this cluster lacks");
     member.await_log("timeline 2 has taken over the backup archive");
     let forced = await_archived(&cluster);
@@ -88,13 +90,13 @@ fn a_member_without_the_key_refuses_to_archive_unless_it_is_allowed_to() {
     await_archived(&cluster);
     let member = &mut cluster.members[0];
     member.launch.flags.retain(|flag| !flag.starts_with("--backup-key-file"));
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     await_metric(member, "failing{cause=\"unencrypted\"}", |failing| failing == 1.0);
     member.await_log("--backup-allow-plaintext");
     assert!(!archive.run("list", &[]).unwrap().contains("not encrypted"));
 
     member.launch.flags.push("--backup-allow-plaintext".to_owned());
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     member.await_log("because the encryption keys changed");
     let revision = await_archived(&cluster);
     archive.key_file = None;

@@ -2,9 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::backup::archive::{Archive, FAST, await_archived, await_metric, metric, start};
-use crate::backup::fixture::Implementation::Cetera;
-use crate::backup::fixture::{Cluster, Member, until};
+use cetera_testbed::wait::until;
+use cetera_testbed::{Cluster, Member};
+
+use crate::backup::archive::{Archive, FAST, await_archived, await_metric, metric};
+use crate::ctl::Ctl as _;
+use crate::programs::Implementation::Cetera;
 
 const UNAVAILABLE: &str = r#"failing{cause="unavailable"}"#;
 
@@ -33,12 +36,12 @@ impl Switch {
 
     /// Starts one member with small log segments and frequent checkpoints, and waits for its first base.
     fn cluster(&self) -> Cluster {
-        let mut cluster = Cluster::new(1, &FAST);
+        let mut cluster = Cluster::new(Cetera, 1, &FAST);
         self.archive.attach(&mut cluster.members[0]);
         for name in ["CETERA_TEST_WAL_SEGMENT_BYTES", "CETERA_TEST_CHECKPOINT_BYTES"] {
-            cluster.members[0].launch.env.push((name.to_owned(), (64 << 10).to_string()));
+            cluster[0].launch.env.push((name.to_owned(), (64 << 10).to_string()));
         }
-        start(&mut cluster);
+        cluster.start_all().settle();
         await_archived(&cluster);
         cluster
     }
@@ -60,12 +63,12 @@ fn wal_files(data_dir: &Path) -> usize {
 fn a_member_serves_without_its_store_and_reports_the_recovery() {
     let switch = Switch::new(false);
     let mut cluster = switch.archive.cluster(1, &FAST);
-    let member = &cluster.members[0];
+    let member = &cluster[0];
     for arguments in [&["user", "add", "root:pw"][..], &["user", "grant-role", "root", "root"], &["auth", "enable"]] {
         member.ctl(arguments).unwrap();
     }
     cluster.set_user("root", "pw");
-    let member = &cluster.members[0];
+    let member = &cluster[0];
     member.client().put("key", "value").unwrap();
     await_metric(member, "errors_total", |errors| errors >= 3.0);
     await_metric(member, "lag_seconds", |lag| lag > 0.0);
@@ -99,14 +102,14 @@ fn unarchived_entries_survive_checkpoints_and_a_restart() {
     switch.set(false);
     let member = &mut cluster.members[0];
     fill_log(member);
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     assert!(!member.log().contains(r#""checkpoint-index":0"#));
     fill_log(member);
     assert!(wal_files(&member.launch.data_dir) > 16);
 
     switch.set(true);
     await_archived(&cluster);
-    let member = &cluster.members[0];
+    let member = &cluster[0];
     assert_eq!(metric(member, "last_gap_timestamp_seconds"), Some(0.0));
     until("the archived segments to be released", || wal_files(&member.launch.data_dir) < 10);
 }
@@ -121,11 +124,11 @@ fn entries_beyond_the_limit_are_released_without_further_writes() {
     assert!(wal_files(&member.launch.data_dir) >= 10);
     // With the default interval, no checkpoint becomes due by itself.
     member.launch.env = vec![("CETERA_TEST_BACKUP_LOG_BYTES".to_owned(), "0".to_owned())];
-    member.restart(Cetera);
+    member.restart_as(Cetera);
     until("the segments to be released", || wal_files(&member.launch.data_dir) < 10);
 
     switch.set(true);
-    let member = &cluster.members[0];
+    let member = &cluster[0];
     assert!(await_metric(member, "last_gap_timestamp_seconds", |time| time > 0.0) > 1e9);
     await_archived(&cluster);
     assert_eq!(metric(member, "gaps"), Some(1.0));

@@ -1,9 +1,12 @@
 //! Follows the reports of `cetera backup` as an operator would.
 
+use std::process::Command;
+
+use cetera_testbed::Cluster;
 use serde_json::Value;
 
 use crate::backup::archive::Archive;
-use crate::backup::fixture::{Cluster, Member, cetera};
+use crate::programs::Implementation::Cetera;
 
 /// Returns the first and last revision of each window that `backup list` shows for a timeline.
 #[track_caller]
@@ -18,18 +21,6 @@ pub(crate) fn windows(archive: &Archive, timeline: u32) -> Vec<(i64, i64)> {
 pub(crate) fn restore_cluster(cluster: &mut Cluster, report: &Value) {
     let command = report["next_command"].as_str().unwrap_or_else(|| panic!("{report}"));
     for member in &cluster.members {
-        let flags = member_flags(member);
-        let arguments = command.split(' ').skip(1).chain(flags.iter().map(String::as_str));
-        cetera(&arguments.collect::<Vec<_>>()).unwrap();
+        member.restore(Command::new(Cetera.program()).args(command.split(' ').skip(1)));
     }
-}
-
-/// Returns the flags of `snapshot restore` that identify a member.
-pub(crate) fn member_flags(member: &Member) -> [String; 4] {
-    [
-        format!("--name={}", member.name()),
-        format!("--data-dir={}", member.launch.data_dir.display()),
-        format!("--initial-cluster={}", member.launch.place.cluster),
-        format!("--initial-advertise-peer-urls={}", member.peer_url()),
-    ]
 }

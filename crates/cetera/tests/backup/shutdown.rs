@@ -2,15 +2,17 @@
 
 use std::net::TcpListener;
 
+use cetera_testbed::Cluster;
+use cetera_testbed::process::SIGTERM;
+
 use crate::backup::archive::{Archive, FAST, await_metric};
-use crate::backup::fixture::{Cluster, Member};
 
 /// Starts a cluster that archives its first base and then nothing until it stops. Returns it after one more write, and
 /// that write's revision.
 fn with_unarchived_write(archive: &Archive, size: usize) -> (Cluster, i64) {
     let cluster = archive.cluster(size, &[&FAST[..], &["--backup-interval=1h"]].concat());
-    await_metric(&cluster.members[cluster.leader()], "restorable", |restorable| restorable == 1.0);
-    let revision = cluster.on_leader("a write", |client| client.put("last", "write"));
+    await_metric(&cluster[cluster.leader()], "restorable", |restorable| restorable == 1.0);
+    let revision = cluster[cluster.leader()].client().put("last", "write").unwrap();
     (cluster, revision)
 }
 
@@ -23,18 +25,18 @@ fn restorable_revision(archive: &Archive) -> i64 {
 #[test]
 fn a_single_member_uploads_its_last_writes() {
     let archive = Archive::new();
-    let (mut cluster, revision) = with_unarchived_write(&archive, 1);
-    cluster.members[0].stop();
-    cluster.members[0].await_log("finished the final backup upload");
+    let (cluster, revision) = with_unarchived_write(&archive, 1);
+    cluster[0].stop();
+    cluster[0].await_log("finished the final backup upload");
     assert_eq!(restorable_revision(&archive), revision);
 }
 
 #[test]
 fn stopping_all_members_at_once_loses_nothing() {
     let archive = Archive::new();
-    let (mut cluster, revision) = with_unarchived_write(&archive, 3);
-    cluster.members.iter_mut().for_each(|member| member.server.as_mut().unwrap().terminate());
-    for member in &mut cluster.members {
+    let (cluster, revision) = with_unarchived_write(&archive, 3);
+    cluster.iter().for_each(|member| member.signal(SIGTERM));
+    for member in &cluster.members {
         member.await_exit();
     }
     assert_eq!(restorable_revision(&archive), revision);
@@ -44,9 +46,9 @@ fn stopping_all_members_at_once_loses_nothing() {
 fn the_last_member_uploads_without_a_quorum() {
     let archive = Archive::new();
     let (mut cluster, revision) = with_unarchived_write(&archive, 3);
-    let mut follower = cluster.members.remove((cluster.leader() + 1) % 3);
+    let follower = cluster.members.remove((cluster.leader() + 1) % 3);
     assert_eq!(follower.client().get("last").unwrap().as_deref(), Some("write"));
-    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.kill_all();
     follower.stop();
     assert_eq!(restorable_revision(&archive), revision);
 }

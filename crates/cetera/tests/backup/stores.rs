@@ -44,7 +44,7 @@ fn a_policy_that_requires_conditions_allows_a_backup_across_leaders() {
 
 fn survives_a_new_leader(behavior: Behavior) {
     let (server, archive) = bucket(behavior);
-    let mut cluster = archive.cluster(3, &FAST);
+    let cluster = archive.cluster(3, &FAST);
     let mut revisions = vec![await_archived(&cluster), await_archived(&cluster)];
     let leader = cluster.leader();
     cluster.members[leader].kill();

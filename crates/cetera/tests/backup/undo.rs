@@ -3,8 +3,9 @@
 use cetera_proto::etcdserverpb as pb;
 
 use crate::backup::archive::{Archive, FAST, await_archived};
-use crate::backup::fixture::cetera;
 use crate::backup::history::{Keys, read_keys};
+use crate::ctl::Ctl as _;
+use crate::programs::cetera;
 
 const LEASE: i64 = 7;
 
@@ -12,7 +13,7 @@ const LEASE: i64 = 7;
 fn a_deleted_prefix_is_recovered_by_time_and_by_revision() {
     let archive = Archive::new();
     let cluster = archive.cluster(1, &FAST);
-    let (member, client) = (&cluster.members[0], cluster.members[0].client());
+    let (member, client) = (&cluster[0], cluster[0].client());
     await_archived(&cluster);
     client.call::<()>("Lease/LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 600 }).unwrap();
     let pairs: [(&[u8], &[u8], i64); 4] = [

@@ -12,25 +12,27 @@ use std::{env, thread};
 
 use cetera_etcd::Client;
 use cetera_rng::Rng;
+use cetera_testbed::cluster::try_settle;
 use cetera_testbed::process::Guarded;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
-use crate::clients::cluster::{Cluster, Kind, Outcome};
 use crate::clients::common::{Gate, until};
+use crate::clients::setup::{Outcome, start};
+use crate::programs::Implementation;
 
 const JOBS: [(&str, u64); 3] = [("a", 1), ("b", 1), ("c", 2)];
 
 #[test]
 fn cetera() -> Outcome {
-    Runtime::new()?.block_on(every_run_is_recorded_once(Kind::Cetera))
+    Runtime::new()?.block_on(every_run_is_recorded_once(Implementation::Cetera))
 }
 
 #[test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 fn etcd() -> Outcome {
-    Runtime::new()?.block_on(every_run_is_recorded_once(Kind::Etcd))
+    Runtime::new()?.block_on(every_run_is_recorded_once(Implementation::Etcd))
 }
 
 struct Worker {
@@ -46,18 +48,18 @@ fn spawn(gates: &[Gate]) -> Outcome<Guarded> {
     Ok(Guarded(command.arg("--nocapture").stdout(Stdio::null()).spawn()?))
 }
 
-async fn every_run_is_recorded_once(kind: Kind) -> Outcome {
+async fn every_run_is_recorded_once(kind: Implementation) -> Outcome {
     let length = Duration::from_secs(env::var("CRON_SECONDS").map_or(Ok(0), |seconds| seconds.parse())?);
     if let Ok(endpoints) = env::var("CRON_ENDPOINTS") {
         // The limit ends a worker whose test was killed.
         let client = Client::new(endpoints)?;
         return Ok(tokio::time::timeout(length + Duration::from_secs(180), example::work(&client)).await?);
     }
-    let (mut cluster, client) = Cluster::start(kind, 3).await?;
+    let (cluster, client) = start(kind, 3).await?;
     let mut workers = Vec::new();
     for _ in 0..3 {
         let mut gates = Vec::new();
-        for endpoint in &cluster.endpoints {
+        for endpoint in &cluster.endpoints() {
             gates.push(Gate::to(endpoint).await);
         }
         workers.push(Worker { process: spawn(&gates)?, gates });
@@ -70,7 +72,7 @@ async fn every_run_is_recorded_once(kind: Kind) -> Outcome {
     let (started, mut rng, mut faults) = (Instant::now(), Rng::new(1), 0);
     while faults < 5 || started.elapsed() < length {
         let at = rng.below(3) as usize;
-        let (worker, member) = (&mut workers[at], &mut cluster.members[at]);
+        let (worker, member) = (&mut workers[at], &cluster[at]);
         // The first faults are just longer than the workers' TTL.
         let outage = sleep(Duration::from_millis(if faults < 5 { 3500 } else { rng.within(500, 8000) }));
         match faults % 5 {
@@ -90,7 +92,7 @@ async fn every_run_is_recorded_once(kind: Kind) -> Outcome {
                 outage.await;
                 member.resume();
             }
-            _ => cluster.restart().await?,
+            _ => _ = try_settle(cluster.start_all()).await?,
         }
         faults += 1;
     }

@@ -11,24 +11,25 @@ use cetera_testbed::process::Guarded;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count, poll_once};
 use crate::clients::common::until;
+use crate::clients::setup::{HOUR, Outcome, count, poll_once, start};
+use crate::programs::Implementation;
 
 on_both_servers!(exiting_releases_keys_and_never_hangs);
 
-async fn exiting_releases_keys_and_never_hangs(kind: Kind) -> Outcome {
+async fn exiting_releases_keys_and_never_hangs(kind: Implementation) -> Outcome {
     if let Ok(ending) = env::var("CHILD_ENDING") {
         thread::spawn(move || child(&ending).expect("the child failed")).join().expect("the child panicked");
         return Ok(());
     }
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+    let (cluster, client) = start(kind, 1).await?;
     client.work_queue("jobs").enqueue("job").await?;
     for ending in ["return", "task", "exit", "blocking", "legacy", "no handler", "dequeue", "paused server"] {
         let before = client.get("held/").await?.revision();
         let mut command = Command::new(env::current_exe()?);
         command.args(["--include-ignored", "--exact", thread::current().name().ok_or("the test has no name")?]);
-        command.env("CHILD_ENDING", ending).env("CHILD_ENDPOINT", &cluster.endpoints[0]);
-        command.env("CHILD_SERVER_PID", cluster.members[0].pid().to_string()).stdout(std::process::Stdio::null());
+        command.env("CHILD_ENDING", ending).env("CHILD_ENDPOINT", cluster[0].address());
+        command.env("CHILD_SERVER_PID", cluster[0].pid().to_string()).stdout(std::process::Stdio::null());
         let mut child = Guarded(command.spawn()?);
         until("the child exits", || std::future::ready(child.0.try_wait().is_ok_and(|status| status.is_some()))).await;
         assert!(child.0.wait()?.success(), "{ending}");

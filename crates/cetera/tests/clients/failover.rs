@@ -3,38 +3,40 @@
 use std::time::Duration;
 
 use cetera_etcd::Client;
+use cetera_testbed::Member;
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome};
 use crate::clients::common::until;
+use crate::clients::setup::{HOUR, Outcome, start};
+use crate::programs::Implementation;
 
 on_both_servers!(the_maximum_timeout_means_no_limit, reads_and_watches_leave_a_paused_member);
 
-async fn the_maximum_timeout_means_no_limit(kind: Kind) -> Outcome {
+async fn the_maximum_timeout_means_no_limit(kind: Implementation) -> Outcome {
     const MAX: Duration = Duration::MAX;
-    let (cluster, _) = Cluster::start(kind, 1).await?;
-    let builder = Client::builder(&cluster.endpoints).timeout(MAX).dial_timeout(MAX);
+    let (cluster, _) = start(kind, 1).await?;
+    let builder = Client::builder(cluster.endpoints()).timeout(MAX).dial_timeout(MAX);
     let client = builder.keep_alive(MAX, MAX).sync_every(MAX).build()?;
     client.ordered().put("key", "").await?;
     client.renew_lease(client.grant_lease(HOUR).await?).await?;
     assert!(client.cache("").await?.get("key").is_some());
 
-    let config = cetera_client::Config::new(&cluster.endpoints);
+    let config = cetera_client::Config::new(cluster.endpoints());
     let legacy = cetera_client::Client::new(cetera_client::Config { timeout: Some(MAX), dial_timeout: MAX, ..config })?;
     assert_eq!(legacy.get(cetera_client::Get::new("key")).await?.count, 1);
     let options = etcd_client::ConnectOptions::new().with_timeout(MAX).with_connect_timeout(MAX);
     assert_eq!(
-        etcd_client::Client::connect(&cluster.endpoints, Some(options)).await?.get("key", None).await?.count(),
+        etcd_client::Client::connect(cluster.endpoints(), Some(options)).await?.get("key", None).await?.count(),
         1
     );
     Ok(())
 }
 
-async fn reads_and_watches_leave_a_paused_member(kind: Kind) -> Outcome {
-    let (mut cluster, _) = Cluster::start(kind, 3).await?;
+async fn reads_and_watches_leave_a_paused_member(kind: Implementation) -> Outcome {
+    let (cluster, _) = start(kind, 3).await?;
     // Without pings, a request to the paused member would never end.
-    let client = Client::builder(&cluster.endpoints).keep_alive(HOUR, HOUR).build()?;
+    let client = Client::builder(cluster.endpoints()).keep_alive(HOUR, HOUR).build()?;
     let cache = client.cache("").await?;
-    for member in &mut cluster.members {
+    for member in &cluster.members {
         let mut serving = std::collections::HashSet::new();
         while serving.len() < 3 {
             serving.insert(client.get("key").await?.header.member_id);
@@ -48,9 +50,9 @@ async fn reads_and_watches_leave_a_paused_member(kind: Kind) -> Outcome {
         lock.unlock().await?;
         member.resume();
     }
-    cluster.members.iter_mut().for_each(|member| member.pause());
+    cluster.iter().for_each(Member::pause);
     until("the cache is stale", async || cache.is_stale()).await;
-    cluster.members.iter_mut().for_each(|member| member.resume());
+    cluster.iter().for_each(Member::resume);
     until("the cache is current", async || !cache.is_stale()).await;
     Ok(())
 }

@@ -6,12 +6,15 @@ use std::time::{Duration, Instant};
 
 use cetera_etcd::concurrency::{Job, PriorityQueue, Queue, WorkQueue};
 use cetera_etcd::{Client, Compare, Delete, Error, Put};
+use cetera_testbed::Cluster;
+use cetera_testbed::cluster::try_settle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, canceling, count, poll_once};
 use crate::clients::common::{Gate, until};
+use crate::clients::setup::{HOUR, Outcome, canceling, count, poll_once, restore_snapshot, save_snapshot, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     a_job_costs_a_few_writes_however_many_workers_wait,
@@ -36,12 +39,12 @@ async fn await_count(client: &Client, prefix: &str, expected: i64) {
 }
 
 async fn log_index(cluster: &Cluster, client: &Client) -> Outcome<u64> {
-    Ok(client.member_at(&cluster.endpoints[0])?.status().await?.raft_index)
+    Ok(client.member_at(cluster[0].address())?.status().await?.raft_index)
 }
 
-async fn a_job_costs_a_few_writes_however_many_workers_wait(kind: Kind) -> Outcome {
+async fn a_job_costs_a_few_writes_however_many_workers_wait(kind: Implementation) -> Outcome {
     const WORKERS: i64 = 500;
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+    let (cluster, client) = start(kind, 1).await?;
     let (mut workers, (done, mut finished)) = (JoinSet::new(), mpsc::unbounded_channel());
     for _ in 0..WORKERS {
         let (queue, done) = (client.work_queue("jobs").with_ttl(HOUR), done.clone());
@@ -65,9 +68,9 @@ async fn a_job_costs_a_few_writes_however_many_workers_wait(kind: Kind) -> Outco
     Ok(())
 }
 
-async fn a_stalled_server_does_not_wake_every_idle_worker(kind: Kind) -> Outcome {
+async fn a_stalled_server_does_not_wake_every_idle_worker(kind: Implementation) -> Outcome {
     const WORKERS: i64 = 50;
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+    let (cluster, client) = start(kind, 1).await?;
     // This place belongs to no worker, so the item stays unclaimed until the server is paused.
     client.put("jobs/.idle/0", "").await?;
     let queues = (0..WORKERS).map(|_| client.work_queue("jobs").with_ttl(HOUR));
@@ -76,10 +79,10 @@ async fn a_stalled_server_does_not_wake_every_idle_worker(kind: Kind) -> Outcome
     let (before, mut items) = (log_index(&cluster, &client).await?, client.watch("jobs/.items/").prefix().await?);
     client.work_queue("jobs").enqueue("item").await?;
     items.try_next().await?;
-    cluster.members[0].pause();
+    cluster[0].pause();
     // This timeout is longer than any worker's patience.
     until("a read times out", async || client.with_timeout(SHORT_TTL).get("key").await.is_err()).await;
-    cluster.members[0].resume();
+    cluster[0].resume();
     let _job = workers.join_next().await.ok_or("no workers")???;
     await_count(&client, "jobs/.idle/", WORKERS - 1).await;
     let writes = log_index(&cluster, &client).await? - before;
@@ -87,9 +90,9 @@ async fn a_stalled_server_does_not_wake_every_idle_worker(kind: Kind) -> Outcome
     Ok(())
 }
 
-async fn dead_workers_in_the_line_are_overtaken(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
-    let (gate, mut dead) = (Gate::to(&cluster.endpoints[0]).await, JoinSet::new());
+async fn dead_workers_in_the_line_are_overtaken(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    let (gate, mut dead) = (Gate::to(cluster[0].address()).await, JoinSet::new());
     let unreachable = Client::new(&gate.endpoint)?;
     for _ in 0..3 {
         let queue = unreachable.work_queue("jobs").with_ttl(HOUR);
@@ -116,9 +119,9 @@ async fn dead_workers_in_the_line_are_overtaken(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_job_that_outlasts_its_claim_runs_once(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
-    let gate = Gate::to(&cluster.endpoints[0]).await;
+async fn a_job_that_outlasts_its_claim_runs_once(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    let gate = Gate::to(cluster[0].address()).await;
     let queue = Client::new(&gate.endpoint)?.work_queue("jobs").with_ttl(SHORT_TTL);
     queue.enqueue("item").await?;
     let job = queue.dequeue().await?;
@@ -146,9 +149,10 @@ async fn a_job_that_outlasts_its_claim_runs_once(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn workers_wait_while_the_quota_is_exceeded(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
-    cluster.restart_with(&["--quota-backend-bytes=2000000"]).await?;
+async fn workers_wait_while_the_quota_is_exceeded(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    cluster[0].start_with(&["--quota-backend-bytes=2000000"]);
+    try_settle(&cluster).await?;
     let queue = client.work_queue("jobs").with_ttl(HOUR);
     queue.enqueue("first").await?;
     while client.put("filler", vec![b'x'; 100_000]).await != Err(Error::NoSpace) {}
@@ -157,7 +161,8 @@ async fn workers_wait_while_the_quota_is_exceeded(kind: Kind) -> Outcome {
     assert!(timeout(Duration::from_secs(2), &mut dequeue).await.is_err());
     assert!(log_index(&cluster, &client).await? < before + 20, "the worker does not retry in a tight loop");
 
-    cluster.restart_with(&["--quota-backend-bytes=100000000"]).await?;
+    cluster[0].start_with(&["--quota-backend-bytes=100000000"]);
+    try_settle(&cluster).await?;
     for alarm in client.alarms().await? {
         client.disarm(alarm).await?;
     }
@@ -166,21 +171,21 @@ async fn workers_wait_while_the_quota_is_exceeded(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_restored_claim_is_released(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_restored_claim_is_released(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let queue = client.work_queue("jobs");
     queue.enqueue("item").await?;
     let job = queue.dequeue().await?;
-    cluster.save_snapshot();
+    save_snapshot(&cluster);
     job.ack().await?;
-    cluster.restore_snapshot().await?;
-    assert_eq!(Client::new(&cluster.endpoints)?.work_queue("jobs").dequeue().await?.deliveries(), 2);
+    restore_snapshot(kind, &cluster, &[]).await?;
+    assert_eq!(Client::new(cluster.endpoints())?.work_queue("jobs").dequeue().await?.deliveries(), 2);
     drop(queue);
     Ok(())
 }
 
-async fn dequeues_make_progress_in_a_select_loop(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn dequeues_make_progress_in_a_select_loop(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let (jobs, plain) = (client.work_queue("jobs"), Queue::new(&client, "plain"));
     let urgent = PriorityQueue::new(&client, "urgent");
     for item in ["a", "b", "c"] {
@@ -196,8 +201,8 @@ async fn dequeues_make_progress_in_a_select_loop(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_canceled_dequeue_counts_no_delivery(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_canceled_dequeue_counts_no_delivery(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let (impatient, other) = (client.work_queue("jobs").with_ttl(HOUR), client.work_queue("jobs").with_ttl(HOUR));
     other.enqueue("item").await?;
     for delivery in 1..=3 {
@@ -234,8 +239,8 @@ async fn work_as_older_version(client: &Client, succeeds: bool) -> Outcome<Optio
     Ok(count)
 }
 
-async fn an_older_worker_shares_the_queue(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn an_older_worker_shares_the_queue(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let queue = client.work_queue("jobs");
     queue.enqueue("item").await?;
     assert_eq!(work_as_older_version(&client, false).await?, Some(1));
@@ -249,9 +254,9 @@ async fn an_older_worker_shares_the_queue(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn failed_jobs_are_retried_and_then_set_aside(kind: Kind) -> Outcome {
+async fn failed_jobs_are_retried_and_then_set_aside(kind: Implementation) -> Outcome {
     const DELAY: Duration = Duration::from_millis(100);
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+    let (_cluster, client) = start(kind, 1).await?;
     let (queue, (attempted, mut attempts)) = (client.work_queue("jobs"), mpsc::unbounded_channel());
     // This item has crashed its workers.
     queue.enqueue("crashes").await?;
@@ -291,8 +296,8 @@ async fn failed_jobs_are_retried_and_then_set_aside(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_worker_limits_its_jobs_and_finishes_them_at_shutdown(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_worker_limits_its_jobs_and_finishes_them_at_shutdown(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let queue = client.work_queue("jobs");
     let idle = |queue: &WorkQueue| queue.run(|_| async { Ok::<(), Error>(()) });
     for invalid in [idle(&queue).concurrency(0), idle(&queue).max_attempts(0), idle(&queue).dead_letter("jobs")] {
@@ -325,8 +330,8 @@ async fn a_worker_limits_its_jobs_and_finishes_them_at_shutdown(kind: Kind) -> O
     Ok(())
 }
 
-async fn a_shutdown_leaves_no_claim_and_counts_no_delivery(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_shutdown_leaves_no_claim_and_counts_no_delivery(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let queue = client.work_queue("jobs").with_ttl(HOUR);
     for _ in 0..100 {
         queue.enqueue("item").await?;
@@ -343,8 +348,8 @@ async fn a_shutdown_leaves_no_claim_and_counts_no_delivery(kind: Kind) -> Outcom
     Ok(())
 }
 
-async fn a_worker_keeps_its_claim_through_a_long_outage(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_worker_keeps_its_claim_through_a_long_outage(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let (queue, (events, mut seen)) = (client.work_queue("jobs").with_ttl(2 * SHORT_TTL), mpsc::unbounded_channel());
     queue.enqueue("item").await?;
     let handler = move |job: Arc<Job>| {
@@ -358,9 +363,9 @@ async fn a_worker_keeps_its_claim_through_a_long_outage(kind: Kind) -> Outcome {
     };
     let _worker = JoinSet::from_iter([queue.run(handler).concurrency(2).into_future()]);
     assert_eq!(seen.recv().await, Some("started"));
-    cluster.members.clear();
+    cluster.kill_all();
     assert_eq!(seen.recv().await, Some("lost"));
-    cluster.restart().await?;
+    try_settle(cluster.start_all()).await?;
     // This lease expires after the claim's would have.
     client.put("clock", "").ttl(3 * SHORT_TTL).await?;
     await_count(&client, "clock", 0).await;
@@ -370,10 +375,10 @@ async fn a_worker_keeps_its_claim_through_a_long_outage(kind: Kind) -> Outcome {
 
 #[test]
 fn a_full_dead_letter_queue_does_not_delay_other_jobs() {
-    crate::clients::cluster::run(async {
-        let (cluster, client) = Cluster::start(Kind::Cetera, 1).await?;
+    crate::clients::setup::run(async {
+        let (cluster, client) = start(Implementation::Cetera, 1).await?;
         let mut limit = std::process::Command::new(env!("CARGO_BIN_EXE_cetera"));
-        limit.args(["limit", "set", "--prefix=jobs/dead/", "--keys=1", "--endpoints", &cluster.endpoints[0]]);
+        limit.args(["limit", "set", "--prefix=jobs/dead/", "--keys=1", "--endpoints", cluster[0].address()]);
         cetera_testbed::shell::succeed(&mut limit);
         let queue = client.work_queue("jobs");
         for item in ["fails", "fails", "fails", "succeeds"] {
@@ -390,8 +395,8 @@ fn a_full_dead_letter_queue_does_not_delay_other_jobs() {
 /// The client recognizes a rate limit by the server's message.
 #[test]
 fn an_acknowledgment_waits_for_a_rate_limit() {
-    crate::clients::cluster::run(async {
-        let (cluster, client) = Cluster::start(Kind::Cetera, 1).await?;
+    crate::clients::setup::run(async {
+        let (cluster, client) = start(Implementation::Cetera, 1).await?;
         let queue = client.work_queue("jobs");
         queue.enqueue("item").await?;
         let job = queue.dequeue().await?;
@@ -402,7 +407,7 @@ fn an_acknowledgment_waits_for_a_rate_limit() {
             "--client=127.0.0.1",
             "--writes-per-second=1",
             "--endpoints",
-            &cluster.endpoints[0],
+            cluster[0].address(),
         ]);
         cetera_testbed::shell::succeed(&mut limit);
         until("the limit rejects a write", async || client.put("filler", "").await.is_err()).await;

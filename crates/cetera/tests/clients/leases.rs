@@ -9,8 +9,9 @@ use cetera_etcd::concurrency::{Mutex, Session};
 use cetera_etcd::{Client, Error, FailedAttempt, Lease, LeaseLost, Permission};
 use tokio::runtime::Builder;
 
-use crate::clients::cluster::{Cluster, Kind, Outcome, count};
 use crate::clients::common::{Gate, until};
+use crate::clients::setup::{Outcome, count, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     a_blocked_runtime_keeps_its_lock,
@@ -37,8 +38,8 @@ fn on_temporary_runtime<T: Send>(work: impl Future<Output = Result<T, Error>> + 
     thread::scope(|scope| scope.spawn(run).join().expect("the thread panicked"))
 }
 
-async fn a_blocked_runtime_keeps_its_lock(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_blocked_runtime_keeps_its_lock(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let lock = client.mutex("lock").with_ttl(TTL).lock().await?;
     assert_eq!(lock.session().lease().ttl(), TTL);
     // This blocks the only thread of the test's runtime.
@@ -47,9 +48,9 @@ async fn a_blocked_runtime_keeps_its_lock(kind: Kind) -> Outcome {
     Ok(lock.unlock().await?)
 }
 
-async fn a_session_outlives_its_runtime_but_a_dropped_guard_does_not(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
-    let other = Client::new(&cluster.endpoints)?;
+async fn a_session_outlives_its_runtime_but_a_dropped_guard_does_not(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    let other = Client::new(cluster.endpoints())?;
     let (kept, dropped) = on_temporary_runtime(async {
         let session = Session::with_ttl(&other, TTL).await?;
         Ok((Mutex::new(&session, "kept").lock().await?, Mutex::new(&session, "dropped").lock().await?))
@@ -62,9 +63,9 @@ async fn a_session_outlives_its_runtime_but_a_dropped_guard_does_not(kind: Kind)
     Ok(())
 }
 
-async fn a_leasing_client_without_a_runtime_does_not_block_writers(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
-    let other = Client::new(&cluster.endpoints)?;
+async fn a_leasing_client_without_a_runtime_does_not_block_writers(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    let other = Client::new(cluster.endpoints())?;
     let reader = on_temporary_runtime(async {
         let reader = other.leasing("leasing/", TTL).await?;
         reader.get("key").await?;
@@ -75,8 +76,8 @@ async fn a_leasing_client_without_a_runtime_does_not_block_writers(kind: Kind) -
     Ok(())
 }
 
-async fn a_rejected_renewal_loses_only_its_own_lease(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_rejected_renewal_loses_only_its_own_lease(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let auth = client.auth();
     for name in ["root", "worker"] {
         auth.add_role(name).await?;
@@ -85,7 +86,7 @@ async fn a_rejected_renewal_loses_only_its_own_lease(kind: Kind) -> Outcome {
     }
     auth.grant_permission("worker", Permission::read_write("own/").prefix()).await?;
     auth.enable().await?;
-    let log_in = |name| Client::builder(&cluster.endpoints).user(name, "secret").build();
+    let log_in = |name| Client::builder(cluster.endpoints()).user(name, "secret").build();
     let (root, worker) = (log_in("root")?, log_in("worker")?);
     tokio::try_join!(root.get("own/"), worker.get("own/"))?;
 
@@ -97,25 +98,25 @@ async fn a_rejected_renewal_loses_only_its_own_lease(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn renewals_follow_the_endpoints(kind: Kind) -> Outcome {
-    let (cluster, _) = Cluster::start(kind, 1).await?;
-    let gate = Gate::to(&cluster.endpoints[0]).await;
+async fn renewals_follow_the_endpoints(kind: Implementation) -> Outcome {
+    let (cluster, _) = start(kind, 1).await?;
+    let gate = Gate::to(cluster[0].address()).await;
     let client = Client::new(&gate.endpoint)?;
     let lease = client.lease(TTL).await?;
     lease.renewals().next().await.ok_or("the lease was lost")?;
-    client.set_endpoints(&cluster.endpoints)?;
+    client.set_endpoints(cluster.endpoints())?;
     gate.close();
     outlive_ttl(&lease).await;
     Ok(())
 }
 
-async fn a_failed_renewal_is_reported_to_the_callback(kind: Kind) -> Outcome {
-    let (mut cluster, _) = Cluster::start(kind, 1).await?;
+async fn a_failed_renewal_is_reported_to_the_callback(kind: Implementation) -> Outcome {
+    let (cluster, _) = start(kind, 1).await?;
     let (failures, mut failed) = tokio::sync::watch::channel("");
     let report = move |attempt: &FailedAttempt<'_>| _ = failures.send_replace(attempt.method);
-    let client = Client::builder(&cluster.endpoints).on_failed_attempt(Arc::new(report)).build()?;
+    let client = Client::builder(cluster.endpoints()).on_failed_attempt(Arc::new(report)).build()?;
     let _lease = client.lease(2 * TTL).await?;
-    cluster.members.clear();
+    cluster.kill_all();
     failed.wait_for(|method| method.ends_with("/LeaseKeepAlive")).await?;
     Ok(())
 }

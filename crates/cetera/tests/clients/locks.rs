@@ -7,8 +7,9 @@ use cetera_etcd::concurrency::{DoubleBarrier, RwLock};
 use cetera_etcd::{Client, Error, LeaseLost};
 use tokio::time::timeout;
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
 use crate::clients::common::{Gate, until};
+use crate::clients::setup::{HOUR, Outcome, count, legacy_client, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     every_guard_notices_a_deleted_key,
@@ -18,8 +19,8 @@ on_both_servers!(
     a_leasing_write_keeps_waiting_after_a_compaction,
 );
 
-async fn every_guard_notices_a_deleted_key(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn every_guard_notices_a_deleted_key(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let mutex = client.mutex("mutex").lock().await?;
     let (reader, writer) = (RwLock::new(&client, "r").read().await?, RwLock::new(&client, "w").write().await?);
     let barrier = DoubleBarrier::new(&client, "barrier", 1).enter().await?;
@@ -38,8 +39,8 @@ async fn every_guard_notices_a_deleted_key(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_deposed_leader_can_campaign_again(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_deposed_leader_can_campaign_again(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let election = client.election("election");
     let first = election.campaign("a").await?;
     client.delete(first.key()).await?;
@@ -52,8 +53,8 @@ async fn a_deposed_leader_can_campaign_again(kind: Kind) -> Outcome {
     Ok(third.resign().await?)
 }
 
-async fn nested_locks_and_elections_are_independent(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+async fn nested_locks_and_elections_are_independent(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let _nested = (client.mutex("a/b").lock().await?, client.mutex("a/write").lock().await?);
     let writer = RwLock::new(&client, "a").write().await?;
     assert_eq!(client.mutex("a").try_lock().await.err(), Some(Error::Locked));
@@ -73,14 +74,14 @@ async fn nested_locks_and_elections_are_independent(kind: Kind) -> Outcome {
     assert_eq!(election.leader().await, Err(Error::NoElected));
     let _outer = election.campaign("outer").await?;
     assert_eq!(election.observe().try_next().await?.ok_or("no leader")?.value, "outer");
-    let session = legacy::Session::new(&cluster.legacy_client()?, HOUR).await?;
+    let session = legacy::Session::new(&legacy_client(&cluster)?, HOUR).await?;
     assert_eq!(legacy::Election::new(&session, "e").leader().await?.kvs[0].value, "outer");
     Ok(())
 }
 
-async fn the_legacy_mutex_does_not_reuse_a_lost_lock(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
-    let session = legacy::Session::new(&cluster.legacy_client()?, HOUR).await?;
+async fn the_legacy_mutex_does_not_reuse_a_lost_lock(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    let session = legacy::Session::new(&legacy_client(&cluster)?, HOUR).await?;
     let mut mutex = legacy::Mutex::new(&session, "job");
     mutex.lock().await?;
     client.delete(mutex.key()).await?;
@@ -93,14 +94,14 @@ async fn the_legacy_mutex_does_not_reuse_a_lost_lock(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_leasing_write_keeps_waiting_after_a_compaction(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_leasing_write_keeps_waiting_after_a_compaction(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     // This key stands for an owner that is slow to evict its cached value.
     client.put("leasing/key", "").ttl(HOUR).await?;
-    let gate = Gate::to(&cluster.endpoints[0]).await;
+    let gate = Gate::to(cluster[0].address()).await;
     let writer = Client::builder(&gate.endpoint).wait_for_connection().build()?.leasing("leasing/", HOUR).await?;
     let writing = tokio::spawn(writer.put("key", "new").into_future());
-    let watchers = || cetera_testbed::calls::http_get(&cluster.endpoints[0], "/metrics").unwrap_or_default();
+    let watchers = || cetera_testbed::calls::http_get(cluster[0].address(), "/metrics").unwrap_or_default();
     until("the writer waits", async || watchers().contains("mvcc_watcher_total 2")).await;
     gate.close();
     client.put("other", "").await?;

@@ -5,8 +5,9 @@ use std::time::Duration;
 use cetera_etcd::concurrency::{DoubleBarrier, Election, Mutex, RwLock, Session};
 use cetera_etcd::{Client, Error, LeaseLost};
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
 use crate::clients::common::until;
+use crate::clients::setup::{HOUR, Outcome, count, restore_snapshot, save_snapshot, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     a_restore_releases_the_keys_whose_owners_have_moved_on,
@@ -17,9 +18,9 @@ on_both_servers!(
 
 const BUMP: &[&str] = &["--bump-revision=1000", "--mark-compacted"];
 
-async fn a_restore_releases_the_keys_whose_owners_have_moved_on(kind: Kind) -> Outcome {
+async fn a_restore_releases_the_keys_whose_owners_have_moved_on(kind: Implementation) -> Outcome {
     for flags in [BUMP, &[]] {
-        let (mut cluster, client) = Cluster::start(kind, 1).await?;
+        let (cluster, client) = start(kind, 1).await?;
         let session = Session::with_ttl(&client.namespace("app/"), HOUR).await?;
         // This key of the application is named like a lock's key.
         session.client().put(format!("kept/workers/{}", session.lease().id()), "").lease(&session).await?;
@@ -32,14 +33,14 @@ async fn a_restore_releases_the_keys_whose_owners_have_moved_on(kind: Kind) -> O
             DoubleBarrier::new(&session, "released/barrier", 1).enter().await?,
         );
         client.delete("app/released/barrier/ready").await?;
-        cluster.save_snapshot();
+        save_snapshot(&cluster);
         drop(released);
         let again = Mutex::new(&session, "released/again").lock().await?;
         let later = Mutex::new(&session, "later").lock().await?;
         session.settled().await;
 
         let (restored, again_lost, later_lost) =
-            tokio::join!(cluster.restore_snapshot_with(flags), again.lost(), later.lost());
+            tokio::join!(restore_snapshot(kind, &cluster, flags), again.lost(), later.lost());
         restored?;
         assert_eq!((again_lost, later_lost), (LeaseLost::Ended, LeaseLost::Ended));
         until("the restored keys are deleted", async || count(&client, "app/released/").await == 0).await;
@@ -49,33 +50,33 @@ async fn a_restore_releases_the_keys_whose_owners_have_moved_on(kind: Kind) -> O
     Ok(())
 }
 
-async fn a_restored_key_does_not_give_a_lock_two_holders(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_restored_key_does_not_give_a_lock_two_holders(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let (first, second) = (client.mutex("lock"), client.mutex("lock"));
     let guard = first.lock().await?;
     let waiting = tokio::spawn(async move { second.lock().await });
     until("the second waiter joins", async || count(&client, "lock/").await == 2).await;
-    cluster.save_snapshot();
+    save_snapshot(&cluster);
     guard.unlock().await?;
     let holder = waiting.await??;
 
-    cluster.restore_snapshot_with(BUMP).await?;
+    restore_snapshot(kind, &cluster, BUMP).await?;
     assert_eq!(first.try_lock().await.err(), Some(Error::Locked));
     holder.unlock().await?;
     Ok(first.lock().await?.unlock().await?)
 }
 
-async fn a_registration_follows_its_owner_across_a_restore(kind: Kind) -> Outcome {
+async fn a_registration_follows_its_owner_across_a_restore(kind: Implementation) -> Outcome {
     const TTL: Duration = Duration::from_secs(3);
-    let (mut cluster, _) = Cluster::start(kind, 1).await?;
-    let client = Client::builder(&cluster.endpoints).wait_for_connection().build()?;
+    let (cluster, _) = start(kind, 1).await?;
+    let client = Client::builder(cluster.endpoints()).wait_for_connection().build()?;
     let (left, replaced) = (client.register("w/left", "", TTL).await?, client.register("w/same", "old", TTL).await?);
-    cluster.save_snapshot();
+    save_snapshot(&cluster);
     left.deregister().await?;
     replaced.deregister().await?;
     let _live = (client.register("w/same", "new", HOUR).await?, client.register("w/joined", "new", HOUR).await?);
 
-    cluster.restore_snapshot_with(BUMP).await?;
+    restore_snapshot(kind, &cluster, BUMP).await?;
     until("only the live registrations remain", async || {
         let found = client.get("w/").prefix().await.expect("read the keys");
         found.count == 2 && found.iter().all(|kv| kv.value == "new")
@@ -84,18 +85,18 @@ async fn a_registration_follows_its_owner_across_a_restore(kind: Kind) -> Outcom
     Ok(())
 }
 
-async fn a_sweep_keeps_the_applications_key_in_a_locks_directory(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_sweep_keeps_the_applications_key_in_a_locks_directory(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let session = Session::with_ttl(&client, HOUR).await?;
     let mutex = Mutex::new(&session, "lock");
     let guard = mutex.lock().await?;
     client.put("lock/info", "").lease(&session).await?;
-    cluster.save_snapshot();
+    save_snapshot(&cluster);
     guard.unlock().await?;
     assert_eq!(mutex.try_lock().await.err(), Some(Error::Locked));
     session.settled().await;
 
-    cluster.restore_snapshot_with(BUMP).await?;
+    restore_snapshot(kind, &cluster, BUMP).await?;
     until("the restored key is deleted", async || count(&client, "lock/").await < 2).await;
     assert_eq!(mutex.try_lock().await.err(), Some(Error::Locked));
     assert_eq!(count(&client, "lock/info").await, 1);

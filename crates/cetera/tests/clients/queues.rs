@@ -5,8 +5,9 @@ use std::time::Duration;
 use cetera_etcd::concurrency::{PriorityQueue, Queue};
 use cetera_etcd::{Client, Error, Put};
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
 use crate::clients::common::Gate;
+use crate::clients::setup::{HOUR, Outcome, count, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     nested_queues_are_independent,
@@ -15,8 +16,8 @@ on_both_servers!(
     claimed_items_do_not_hide_the_others,
 );
 
-async fn nested_queues_are_independent(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn nested_queues_are_independent(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     // The nested queue has more items than a consumer reads ahead.
     for batch in 0..20 {
         client.txn().then_all((0..128).map(|n| Put::new(format!("/mail/0dead/{batch}-{n}"), "dead"))).await?;
@@ -40,8 +41,8 @@ async fn nested_queues_are_independent(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn consumers_that_read_ahead_keep_the_order(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn consumers_that_read_ahead_keep_the_order(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     // The keys are out of order, as they are if the producers' clocks differ.
     for n in 0..40 {
         client.put(format!("queue/{}", n * 7 % 40), n.to_string()).await?;
@@ -55,15 +56,15 @@ async fn consumers_that_read_ahead_keep_the_order(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn an_item_is_delivered_until_it_is_acknowledged(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+async fn an_item_is_delivered_until_it_is_acknowledged(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let queue = client.work_queue("jobs").with_ttl(HOUR);
     let (dropped, ()) = tokio::try_join!(queue.dequeue(), queue.enqueue("item"))?;
     assert!(queue.try_dequeue().await?.is_none());
     drop(dropped);
     queue.dequeue().await?.release().await?;
 
-    let gate = Gate::to(&cluster.endpoints[0]).await;
+    let gate = Gate::to(cluster[0].address()).await;
     let stranded = Client::new(&gate.endpoint)?.work_queue("jobs").with_ttl(Duration::from_secs(2)).dequeue().await?;
     gate.close();
     let job = queue.dequeue().await?;
@@ -77,8 +78,8 @@ async fn an_item_is_delivered_until_it_is_acknowledged(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn claimed_items_do_not_hide_the_others(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn claimed_items_do_not_hide_the_others(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let workers = [client.work_queue("jobs").with_ttl(HOUR), client.work_queue("jobs").with_ttl(HOUR)];
     for n in 0..50 {
         workers[n % 2].enqueue(n.to_string()).await?;

@@ -1,9 +1,11 @@
 //! Checks that watches and caches distinguish a restore from a restart.
 
 use cetera_etcd::{Change, Client, Error};
+use cetera_testbed::cluster::try_settle;
 
-use crate::clients::cluster::{Cluster, Kind, Outcome};
 use crate::clients::common::{Gate, until};
+use crate::clients::setup::{Outcome, legacy_client, restore_snapshot, save_snapshot, start, start_proxy};
+use crate::programs::Implementation;
 
 on_both_servers!(
     caches_reload_and_watches_fail_after_a_restore,
@@ -12,21 +14,21 @@ on_both_servers!(
     a_cache_behind_a_proxy_notices_an_outage_and_a_restore,
 );
 
-async fn caches_reload_and_watches_fail_after_a_restore(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+async fn caches_reload_and_watches_fail_after_a_restore(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     client.put("a/kept", "old").await?;
-    cluster.save_snapshot();
+    save_snapshot(&cluster);
     client.put("a/kept", "new").await?;
     client.put("a/lost", "").await?;
     let lock = client.mutex("lock").lock().await?;
     let cache = client.cache("a/").await?;
     let (mut watcher, mut listed, mut cached) =
         (client.watch("a/").await?, client.list_watch("a/"), cache.list_watch(""));
-    let mut legacy = cluster.legacy_client()?.watch(cetera_client::Watch::new("a/lost").revision(1));
-    let mut compat = etcd_client::Client::connect(&cluster.endpoints, None).await?.watch("a/", None).await?;
+    let mut legacy = legacy_client(&cluster)?.watch(cetera_client::Watch::new("a/lost").revision(1));
+    let mut compat = etcd_client::Client::connect(cluster.endpoints(), None).await?.watch("a/", None).await?;
     let _first = (listed.try_next().await?, cached.try_next().await?, legacy.next().await?, compat.message().await?);
 
-    let (restored, _) = tokio::join!(cluster.restore_snapshot(), lock.lost());
+    let (restored, _) = tokio::join!(restore_snapshot(kind, &cluster, &[]), lock.lost());
     restored?;
     cache.catch_up().await?;
     assert_eq!(cache.prefix("").kvs, client.get("a/").prefix().await?.kvs);
@@ -43,13 +45,13 @@ async fn caches_reload_and_watches_fail_after_a_restore(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_restore_is_detected_after_the_revision_has_caught_up(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_restore_is_detected_after_the_revision_has_caught_up(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     client.put("deleted", "").await?;
-    cluster.save_snapshot();
+    save_snapshot(&cluster);
     client.put("changed", "old").await?;
     client.delete("deleted").await?;
-    let gate = Gate::to(&cluster.endpoints[0]).await;
+    let gate = Gate::to(cluster[0].address()).await;
     let gated = Client::builder(&gate.endpoint).wait_for_connection().build()?;
     let mut watcher = gated.watch("changed").from_revision(1).await?;
     watcher.try_next().await?;
@@ -59,7 +61,7 @@ async fn a_restore_is_detected_after_the_revision_has_caught_up(kind: Kind) -> O
     }
 
     gate.close();
-    cluster.restore_snapshot().await?;
+    restore_snapshot(kind, &cluster, &[]).await?;
     for key in ["changed", "added", "other"] {
         client.put(key, "new").await?;
     }
@@ -72,16 +74,16 @@ async fn a_restore_is_detected_after_the_revision_has_caught_up(kind: Kind) -> O
     Ok(())
 }
 
-async fn a_restart_is_not_a_restore(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_restart_is_not_a_restore(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let client = client.namespace("app/");
     client.put("a", "").await?;
     let cache = client.cache("").await?;
     let mut changes = cache.watch_from("", cache.revision() + 1);
     for step in 0..4 {
-        cluster.members.clear();
+        cluster.kill_all();
         until("the cache is stale", async || cache.is_stale()).await;
-        cluster.restart().await?;
+        try_settle(cluster.start_all()).await?;
         match step {
             2 => drop(client.delete("a").await?),
             _ => drop(client.put("b", step.to_string()).await?),
@@ -92,16 +94,16 @@ async fn a_restart_is_not_a_restore(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_cache_behind_a_proxy_notices_an_outage_and_a_restore(kind: Kind) -> Outcome {
-    let (mut cluster, client) = Cluster::start(kind, 1).await?;
-    cluster.save_snapshot();
+async fn a_cache_behind_a_proxy_notices_an_outage_and_a_restore(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    save_snapshot(&cluster);
     client.put("lost", "").await?;
-    let (_proxy, proxied) = cluster.start_proxy()?;
+    let (_proxy, proxied) = start_proxy(&cluster)?;
     let cache = proxied.cache("").await?;
     let mut watcher = proxied.watch("lost").await?;
-    cluster.members.clear();
+    cluster.kill_all();
     until("the cache is stale", async || cache.is_stale()).await;
-    cluster.restore_snapshot().await?;
+    restore_snapshot(kind, &cluster, &[]).await?;
     until("the cache reloads", async || cache.get("lost").is_none() && !cache.is_stale()).await;
     assert_eq!(watcher.try_next().await, Err(Error::RolledBack));
     Ok(())

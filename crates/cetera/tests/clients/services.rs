@@ -4,11 +4,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cetera_etcd::{Client, Instance};
+use cetera_testbed::cluster::try_settle;
 use tonic::client::GrpcService;
 use tonic::transport::Channel;
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
 use crate::clients::common::{Gate, until};
+use crate::clients::setup::{HOUR, Outcome, count, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     a_registration_survives_an_outage_and_logs_it,
@@ -17,13 +19,13 @@ on_both_servers!(
     a_channel_skips_a_crashed_instance
 );
 
-async fn a_registration_survives_an_outage_and_logs_it(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_registration_survives_an_outage_and_logs_it(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let log = tempfile::NamedTempFile::new()?;
     // With only one subscriber, `tracing` disables an event for all threads if a thread without one reaches it first.
     let _second = tracing::Dispatch::new(tracing_subscriber::registry());
     let _logging = tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen()?).finish());
-    let gate = Gate::to(&cluster.endpoints[0]).await;
+    let gate = Gate::to(cluster[0].address()).await;
     let registration = Client::new(&gate.endpoint)?.service("api").register("a:1", Duration::from_secs(2)).await?;
     let has = async |keys| count(&client, "api/").await == keys && registration.is_registered() == (keys == 1);
 
@@ -45,8 +47,8 @@ async fn a_registration_survives_an_outage_and_logs_it(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn nested_services_are_independent(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn nested_services_are_independent(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let named = |id: &str| Instance { id: id.to_owned(), ..Instance::new("a:1") };
     let instances = [Instance::new("a:1"), Instance::new("http://a:1"), named("node"), named("zone/a:1")];
     for name in ["api/v2", "api"] {
@@ -58,8 +60,8 @@ async fn nested_services_are_independent(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn an_address_can_be_any_string_or_a_socket_address(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn an_address_can_be_any_string_or_a_socket_address(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let (service, text, socket) = (client.service("api"), "a:1".to_owned(), "[::1]:2".parse::<SocketAddr>()?);
     let _instances = (service.register(&text, HOUR).await?, service.register(socket, HOUR).await?);
     assert_eq!(service.instances().await?, [Instance::new("[::1]:2"), Instance::new(text)]);
@@ -68,20 +70,20 @@ async fn an_address_can_be_any_string_or_a_socket_address(kind: Kind) -> Outcome
     Ok(())
 }
 
-async fn a_channel_skips_a_crashed_instance(kind: Kind) -> Outcome {
-    let (registry, client) = Cluster::start(kind, 1).await?;
-    let (mut crashing, _) = Cluster::start(kind, 1).await?;
+async fn a_channel_skips_a_crashed_instance(kind: Implementation) -> Outcome {
+    let (registry, client) = start(kind, 1).await?;
+    let (crashing, _) = start(kind, 1).await?;
     let service = client.service("api");
-    service.add(&*crashing.endpoints[0]).await?;
+    service.add(crashing[0].address()).await?;
     let channel = service.channel();
     assert!(calls_succeed(&channel).await);
-    let healthy = service.register(&*registry.endpoints[0], HOUR).await?;
+    let healthy = service.register(registry[0].address(), HOUR).await?;
 
-    crashing.members.clear();
+    crashing.kill_all();
     until("calls skip the crashed instance", || calls_succeed(&channel)).await;
     healthy.deregister().await?;
     until("calls fail without a live instance", async || !calls_succeed(&channel).await).await;
-    crashing.restart().await?;
+    try_settle(crashing.start_all()).await?;
     until("calls reach the restarted instance", || calls_succeed(&channel)).await;
     Ok(())
 }

@@ -8,8 +8,9 @@ use cetera_etcd::raw::proto::etcdserverpb::SnapshotRequest;
 use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::{Bytes, Change, Client, Put};
 
-use crate::clients::cluster::{Cluster, Kind, Outcome, canceling, count, poll_once};
 use crate::clients::common::until;
+use crate::clients::setup::{Outcome, canceling, count, poll_once, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     streams_make_progress_although_next_is_always_canceled,
@@ -19,8 +20,8 @@ on_both_servers!(
     local_copies_do_not_keep_their_responses,
 );
 
-async fn streams_make_progress_although_next_is_always_canceled(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+async fn streams_make_progress_although_next_is_always_canceled(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
     let mut watcher = client.watch("k/").prefix().await?;
     let keys = ["k/1", "k/2", "k/3"];
     client.txn().then_all(keys.map(|key| Put::new(key, ""))).await?;
@@ -52,18 +53,18 @@ async fn streams_make_progress_although_next_is_always_canceled(kind: Kind) -> O
     assert!(canceling(async || renewals.next().await).await.is_some());
 
     // The snapshot ends with an error unless its checksum matches.
-    let mut snapshot = client.member_at(&cluster.endpoints[0])?.snapshot().await?;
+    let mut snapshot = client.member_at(cluster[0].address())?.snapshot().await?;
     while canceling(async || snapshot.try_next().await).await?.is_some() {}
     let mut parts = client.call_in_parts_raw(MethodId::Snapshot, RetryPolicy::Yes, &SnapshotRequest {}).await?;
     while canceling(async || parts.next_message().await).await?.is_some() {}
     Ok(())
 }
 
-async fn a_stream_does_not_time_out_while_another_branch_runs(kind: Kind) -> Outcome {
+async fn a_stream_does_not_time_out_while_another_branch_runs(kind: Implementation) -> Outcome {
     const TIMEOUT: Duration = Duration::from_secs(2);
-    let (cluster, client) = Cluster::start(kind, 1).await?;
+    let (cluster, client) = start(kind, 1).await?;
     let _leader = client.election("e").campaign("a").await?;
-    let client = Client::builder(&cluster.endpoints).timeout(TIMEOUT).build()?;
+    let client = Client::builder(cluster.endpoints()).timeout(TIMEOUT).build()?;
     let (mut pages, mut listed) = (client.get("e/").prefix().pages(1), client.list_watch("e/"));
     let mut leaders = client.election("e").observe();
     assert!(poll_once(pages.next()).await.is_none() && poll_once(listed.next()).await.is_none());
@@ -75,8 +76,8 @@ async fn a_stream_does_not_time_out_while_another_branch_runs(kind: Kind) -> Out
     Ok(())
 }
 
-async fn a_canceled_lock_or_campaign_leaves_the_queue(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_canceled_lock_or_campaign_leaves_the_queue(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let _held = (client.mutex("q/lock").lock().await?, client.election("q/election").campaign("a").await?);
     let (mutex, election) = (client.mutex("q/lock"), client.election("q/election"));
     tokio::select! {
@@ -88,8 +89,8 @@ async fn a_canceled_lock_or_campaign_leaves_the_queue(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_cache_bounds_its_history_by_size(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_cache_bounds_its_history_by_size(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let cache = client.cache("").await?;
     let mut changes = cache.watch_from("", cache.revision() + 1);
     let mut first = None;
@@ -104,8 +105,8 @@ async fn a_cache_bounds_its_history_by_size(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn local_copies_do_not_keep_their_responses(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn local_copies_do_not_keep_their_responses(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let write = || client.txn().then(Put::new("large", vec![0; 1 << 20])).then(Put::new("small", "kept"));
     write().await?;
     let (mut changes, mut copy) = (client.list_watch(""), BTreeMap::new());

@@ -5,8 +5,9 @@ use std::time::Duration;
 use cetera_etcd::{Error, JsonEvent};
 use tokio::task::JoinSet;
 
-use crate::clients::cluster::{Cluster, HOUR, Kind, Outcome, count};
 use crate::clients::common::until;
+use crate::clients::setup::{HOUR, Outcome, count, start};
+use crate::programs::Implementation;
 
 on_both_servers!(
     typed_values_round_trip,
@@ -15,8 +16,8 @@ on_both_servers!(
     the_plain_client_refuses_tls
 );
 
-async fn typed_values_round_trip(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn typed_values_round_trip(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let (cache, mut events) = (client.cache("").await?, client.watch("ports").json::<Vec<u16>>().await?);
     assert_eq!(client.get_json::<u16>("ports").await?, None);
     client.put("ports", "eighty").await?;
@@ -35,8 +36,8 @@ async fn typed_values_round_trip(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn concurrent_updates_are_not_lost(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn concurrent_updates_are_not_lost(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     client.put_json("counter", &0)?.ttl(HOUR).await?;
     let mut updates = JoinSet::new();
     for client in vec![client.clone(); 20] {
@@ -49,8 +50,8 @@ async fn concurrent_updates_are_not_lost(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_put_with_a_ttl_expires(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn a_put_with_a_ttl_expires(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     assert!(matches!(client.put("key", "").ttl(Duration::ZERO).await, Err(Error::Invalid(_))));
     assert!(matches!(client.put("key", "").lease(7).ttl(HOUR).await, Err(Error::Invalid(_))));
     assert!(client.put("key", "").ignore_value().ttl(HOUR).await.is_err());
@@ -60,11 +61,11 @@ async fn a_put_with_a_ttl_expires(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn the_plain_client_refuses_tls(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
-    cetera_etcd_plain::Client::new(&cluster.endpoints)?.put("key", "").await?;
+async fn the_plain_client_refuses_tls(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    cetera_etcd_plain::Client::new(cluster.endpoints())?.put("key", "").await?;
     assert_eq!(count(&client, "key").await, 1);
-    let secure = cetera_etcd_plain::Client::new(format!("https://{}", cluster.endpoints[0]));
+    let secure = cetera_etcd_plain::Client::new(format!("https://{}", cluster[0].address()));
     assert!(secure.is_err_and(|error| error.to_string().contains("does not support TLS")));
     Ok(())
 }

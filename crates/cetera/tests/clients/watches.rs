@@ -5,7 +5,8 @@ use std::time::Duration;
 use cetera_etcd::{Change, Delete, Error, Put};
 use tokio::time::timeout;
 
-use crate::clients::cluster::{Cluster, Kind, Outcome};
+use crate::clients::setup::{Outcome, start, start_proxy};
+use crate::programs::Implementation;
 
 on_both_servers!(
     a_proxy_does_not_mix_up_watches_or_block_a_cache,
@@ -14,8 +15,8 @@ on_both_servers!(
     batches_are_whole_revisions
 );
 
-async fn other_watches_do_not_block_progress(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn other_watches_do_not_block_progress(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let (mut quiet, cache) = (client.watch("quiet").await?, client.cache("quiet").await?);
     let revision = client.put("key", "").await?.revision();
     client.compact(revision).await?;
@@ -31,8 +32,8 @@ async fn other_watches_do_not_block_progress(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn progress_never_overtakes_events(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn progress_never_overtakes_events(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let quiet = client.watch("quiet").await?;
     let revision = client.put("key", "").await?.revision();
     for _ in 0..10 {
@@ -50,8 +51,8 @@ async fn progress_never_overtakes_events(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn batches_are_whole_revisions(kind: Kind) -> Outcome {
-    let (_cluster, client) = Cluster::start(kind, 1).await?;
+async fn batches_are_whole_revisions(kind: Implementation) -> Outcome {
+    let (_cluster, client) = start(kind, 1).await?;
     let cache = client.cache("").await?;
     let (mut listed, mut cached) = (client.list_watch(""), cache.list_watch(""));
     for batch in [listed.batch().await?, cached.batch().await?] {
@@ -68,9 +69,9 @@ async fn batches_are_whole_revisions(kind: Kind) -> Outcome {
     Ok(())
 }
 
-async fn a_proxy_does_not_mix_up_watches_or_block_a_cache(kind: Kind) -> Outcome {
-    let (cluster, client) = Cluster::start(kind, 1).await?;
-    let (_proxy, proxied) = cluster.start_proxy()?;
+async fn a_proxy_does_not_mix_up_watches_or_block_a_cache(kind: Implementation) -> Outcome {
+    let (cluster, client) = start(kind, 1).await?;
+    let (_proxy, proxied) = start_proxy(&cluster)?;
     let cache = proxied.cache("quiet").await?;
     let mut creating = tokio::task::JoinSet::new();
     for key in (0..40).map(|n| n.to_string()) {

@@ -1,15 +1,17 @@
 //! Starts a server, and runs shell scripts in which `cetera` and `etcdctl` connect to it.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use cetera_testbed::process::{Launch, Server, free_address};
+use cetera_testbed::Cluster;
+use cetera_testbed::process::{Server, free_address};
 use tempfile::TempDir;
 
 pub(crate) struct Store {
     pub(crate) endpoint: String,
+    /// The process at `endpoint`.
     pub(crate) server: Option<Server>,
-    program: PathBuf,
+    cluster: Option<Cluster>,
     dir: TempDir,
 }
 
@@ -19,30 +21,25 @@ impl Store {
         for name in ["cetera", "etcdctl", "etcdutl", "etcd"] {
             std::os::unix::fs::symlink(crate::command_line::CETERA, dir.path().join(name)).expect("a link");
         }
-        Store { endpoint: free_address(), server: None, program: PathBuf::new(), dir }
+        Store { endpoint: free_address(), server: None, cluster: None, dir }
     }
 
     pub(crate) fn start(program: &Path) -> Store {
-        let store = Store::without_server();
-        let launch = Launch::new(program, &store.dir.path().join("server")).expect("free ports");
-        let launch = launch.with_flags(["--bcrypt-cost=4", "--heartbeat-interval=10", "--election-timeout=100"]);
-        let server = Some(launch.start().expect("the server starts"));
-        Store { endpoint: launch.address(), server, program: program.to_owned(), ..store }.ready()
+        let cluster =
+            Cluster::start(program, 1, &["--bcrypt-cost=4", "--heartbeat-interval=10", "--election-timeout=100"]);
+        let (endpoint, server) = (cluster[0].address().to_owned(), cluster[0].detach());
+        Store { endpoint, server, cluster: Some(cluster), ..Store::without_server() }
     }
 
     /// Starts the gRPC proxy of the same program in front of this server.
     pub(crate) fn proxy(&self) -> Store {
         let store = Store::without_server();
-        let mut command = Command::new(&self.program);
+        let mut command = Command::new(&self.cluster.as_ref().expect("a server")[0].launch.program);
         command.args(["grpc-proxy", "start", "--endpoints", &self.endpoint, "--listen-addr", &store.endpoint]);
         command.args(["--advertise-client-url", &store.endpoint]).current_dir(&store.dir);
         let server = Some(Server::spawn(&mut command, &store.dir.path().join("log")).expect("the proxy starts"));
-        Store { server, ..store }.ready()
-    }
-
-    fn ready(self) -> Store {
-        self.ok("cetera get ready --command-timeout=60s");
-        self
+        store.ok("cetera get ready --command-timeout=60s");
+        Store { server, ..store }
     }
 
     /// Enables authentication, with a user `ann:pw` that has access only to `/app/`.

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 
 use cetera_testbed::etcd::etcd_program;
-use cetera_testbed::process::{Launch, Place, Server, await_ready, free_address, notify_socket};
+use cetera_testbed::process::{Server, await_ready, free_address, notify_socket};
 use cetera_testbed::shell::run;
-use cetera_testbed::wait::eventually;
+use cetera_testbed::{Cluster, Member};
 
 struct Proxy {
     _process: Server,
@@ -43,22 +43,18 @@ fn use_proxies_while_members_restart(dir: &Path, etcdctl: &Path) {
     let ctl = |endpoint: &str, arguments: &[&str]| {
         run(Command::new(etcdctl).args(["--command-timeout", "10s", "--endpoints", endpoint]).args(arguments))
     };
-    let etcd = super::link(dir, "etcd");
-    let launch = |place: Place| Launch::at(&etcd, &dir.join(&place.name), place).expect("a directory");
-    let launches: Vec<Launch> = Place::group(3, 0).expect("free ports").into_iter().map(launch).collect();
-    let mut servers: Vec<Server> = launches.iter().map(|launch| launch.start().expect("it starts")).collect();
-    let endpoints = launches.iter().map(Launch::address).collect::<Vec<_>>().join(",");
+    let cluster = Cluster::start(super::link(dir, "etcd"), 3, &[]);
+    let endpoints = cluster.endpoints().join(",");
     let gateway = proxy(dir, "gateway", &endpoints, &["--retry-delay=100ms"]);
     let grpc = proxy(dir, "grpc-proxy", &endpoints, &["--namespace=app/"]);
-    eventually("the cluster", || ctl(&endpoints, &["put", "ready", "yes"]));
-    for (at, launch) in launches.iter().enumerate() {
-        drop(servers.remove(at));
+    for (at, member) in cluster.iter().enumerate() {
+        member.kill();
         let value = at.to_string();
         assert_eq!(ctl(&grpc.address, &["put", "k", &value]).as_deref(), Ok("OK\n"));
         assert_eq!(ctl(&grpc.address, &["get", "k"]), Ok(format!("k\n{value}\n")));
         assert_eq!(ctl(&gateway.address, &["get", "app/k"]), Ok(format!("app/k\n{value}\n")));
-        servers.insert(at, launch.start().expect("it starts"));
-        eventually("the restarted member", || ctl(&launch.address(), &["get", "ready"]));
+        member.start();
+        cluster.settle();
     }
 }
 
@@ -76,10 +72,10 @@ fn metrics_use_the_tls_settings_of_the_grpc_connection() {
     let key = rcgen::KeyPair::generate().expect("a key");
     let pem = params.self_signed(&key).expect("a certificate").pem();
     let (certificate, key) = (file("member.pem", pem.clone()), file("member-key.pem", key.serialize_pem()));
-    let mut launch = Launch::new(&super::link(dir, "etcd"), &dir.join("member")).expect("a directory");
-    launch.flags = vec![format!("--cert-file={certificate}"), format!("--key-file={key}")];
-    launch.is_secure = true;
-    let _member = launch.start().expect("it starts");
+    let mut member = Member::alone(super::link(dir, "etcd"), "m", &[]);
+    member.launch.flags = vec![format!("--cert-file={certificate}"), format!("--key-file={key}")];
+    member.launch.is_secure = true;
+    let launch = &member.start().await_ready().launch;
 
     let metrics = |endpoint: &str, flags: &[&str]| {
         let proxy = proxy(dir, "grpc-proxy", endpoint, flags);
@@ -89,8 +85,7 @@ fn metrics_use_the_tls_settings_of_the_grpc_connection() {
         stream.read_to_string(&mut page).expect("text");
         page.contains("\netcd_server_has_leader ")
     };
-    let has_metrics = || metrics(&launch.address(), &["--cacert", &certificate]);
-    eventually("the member's metrics", || has_metrics().then_some(()).ok_or_else(|| launch.last_lines()));
+    assert!(metrics(&launch.address(), &["--cacert", &certificate]));
     assert!(metrics(&launch.place.client, &["--cacert", &certificate]));
     assert!(metrics(&launch.address(), &["--insecure-skip-tls-verify"]));
     assert!(metrics(&launch.place.client, &["--insecure-skip-tls-verify"]));

@@ -1,6 +1,7 @@
 //! Tests starting and restoring in directories as platforms provide them.
 
-use super::site::{Site, tree};
+use super::site::{Site, keys_of, tree};
+use crate::ctl::Ctl as _;
 
 /// Returns a site that also has the snapshot `saved.db`, with the key `a`.
 fn site_with_snapshot() -> Site {
@@ -39,11 +40,11 @@ fn start_and_restore_accept_prepared_directories() {
                 site.sh(&format!("$CETERA util snapshot restore saved.db --data-dir {dir} --wal-dir={wal}"));
                 assert_eq!(site.sh(&format!("test -d {dir}/member/snap; find . -name '.cetera-restore*'")), "");
             }
-            site.start(&dir, wal.as_deref()).ctl("put b 1");
+            site.start(&dir, wal.as_deref()).line("put b 1");
             // A WAL inside the data directory moves with it, and --wal-dir names its new location.
             let wal = wal.map(|wal| wal.replacen(&dir, &format!("{dir}-moved"), 1));
             site.sh(&format!("test -d {dir}/member/snap; mv {dir} {dir}-moved"));
-            assert_eq!(site.start(&format!("{dir}-moved"), wal.as_deref()).keys(), keys, "{action} after {prepare}");
+            assert_eq!(keys_of(&site.start(&format!("{dir}-moved"), wal.as_deref())), keys, "{action} after {prepare}");
             assert_clutter_kept(&site, &format!("{dir}-moved"));
             site.sh(&format!("rm -rf {dir}*"));
         }
@@ -55,9 +56,9 @@ fn member_can_be_moved_up_after_a_restore_and_deleted_to_reset() {
     let site = site_with_snapshot();
     site.sh(&format!("d=volume; {CLUTTER}; $CETERA util snapshot restore saved.db --data-dir volume/staging"));
     site.sh("mv volume/staging/* volume; rmdir volume/staging");
-    assert_eq!(site.start("volume", None).keys(), "a");
+    assert_eq!(keys_of(&site.start("volume", None)), "a");
     site.sh("rm -r volume/member");
-    assert_eq!(site.start("volume", None).keys(), "");
+    assert_eq!(keys_of(&site.start("volume", None)), "");
     assert_clutter_kept(&site, "volume");
 }
 
@@ -148,7 +149,7 @@ fn interrupted_restore_lists_the_files_to_delete() {
     }
     // A member that was renamed into place is complete, and may have accepted writes.
     site.sh("mkdir d/.cetera-restore");
-    assert_eq!(site.start("d", Some("w")).keys(), "a");
+    assert_eq!(keys_of(&site.start("d", Some("w"))), "a");
     assert!(!site.sh(&format!("! {restore}")).contains("delete"));
 }
 

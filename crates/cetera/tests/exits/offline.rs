@@ -1,6 +1,7 @@
 //! Tests `etcdutl` on the directory of a stopped member and on pipes, and `snapshot save` into special files.
 
 use super::site::{Site, tree};
+use crate::ctl::Ctl as _;
 
 fn assert_fails(site: &Site, command: &str, reason: &str) {
     let error = site.sh(&format!("! $CETERA {command}"));
@@ -12,11 +13,11 @@ fn assert_fails(site: &Site, command: &str, reason: &str) {
 fn a_killed_member_is_read_like_its_snapshot() {
     let site = Site::new();
     let member = site.start("data", None);
-    let lease = member.ctl("lease grant 600").split(' ').nth(1).expect("an ID").to_owned();
+    let lease = member.line("lease grant 600").split(' ').nth(1).expect("an ID").to_owned();
     for line in ["put a 2", "compact 3", &format!("put b 1 --lease={lease}"), "user add root:pw", "auth enable"] {
-        member.ctl(line);
+        member.line(line);
     }
-    member.ctl(&format!("--user=root:pw snapshot save {}", site.path("online.db").display()));
+    member.line(&format!("--user=root:pw snapshot save {}", site.path("online.db").display()));
     site.sh("cp -a data linked");
     for source in ["data", "data/member/snap/db", "linked"] {
         assert_fails(&site, &format!("util snapshot restore {source} --data-dir new"), "stop it first");
@@ -40,9 +41,11 @@ fn a_killed_member_is_read_like_its_snapshot() {
     site.sh("$CETERA util snapshot restore data/member/snap/db --skip-hash-check --data-dir two");
     assert!([tree(&site.path("data")), tree(&site.path("wal"))] == before);
     assert_eq!([describe("one"), describe("two")], [&*expected; 2]);
-    let restored = site.start_as("two", None, "--user=root:pw get a");
-    assert!(restored.ctl(&format!("--user=root:pw lease timetolive --keys {lease}")).contains("keys([b])"));
-    assert!(restored.ctl("--user=root:pw auth status").contains("true"));
+    let mut restored = site.member("two", None);
+    restored.user = Some(("root".to_owned(), "pw".to_owned()));
+    restored.start().await_ready();
+    assert!(restored.line(&format!("lease timetolive --keys {lease}")).contains("keys([b])"));
+    assert!(restored.line("auth status").contains("true"));
 }
 
 #[test]
@@ -97,7 +100,7 @@ fn members_of_released_versions_are_read() {
 fn snapshots_pass_through_pipes_and_links() {
     let site = Site::new();
     let member = site.start("data", None);
-    let save = format!("ctl --endpoints {} snapshot save", member.endpoint);
+    let save = format!("ctl --endpoints {} snapshot save", member.address());
     for (number, script) in [
         "mkfifo fifo; cat fifo >$out & $save fifo; wait; test -p fifo",
         "$save /dev/stdout | cat >$out",

@@ -5,33 +5,34 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use cetera_testbed::process::{Launch, Server};
-use cetera_testbed::shell::run;
+use cetera_testbed::Member;
+use cetera_testbed::wait::until;
 
 use super::CETERA;
+use crate::ctl::Ctl as _;
 
-/// Prepares a member with small segment files on `data`, with its own log in `logs`.
-pub(super) fn launch(logs: &Path, data: &Path) -> Launch {
-    let launch = Launch::new(CETERA.as_ref(), logs).expect("free ports");
-    let env = ["WAL", "LOG"].map(|log| (format!("CETERA_TEST_{log}_SEGMENT_BYTES"), "1048576".to_owned())).into();
-    let log = logs.join(format!("{}.log", launch.address()));
-    Launch { data_dir: data.to_owned(), log, env, inherits_env: false, ..launch }
+/// Prepares a member with small segment files on `data`.
+pub(super) fn member_on(data: &Path, log_level: &'static str) -> Member {
+    let mut member = Member::alone(CETERA, "m", &[]);
+    (member.launch.data_dir, member.launch.log_level, member.launch.inherits_env) = (data.to_owned(), log_level, false);
+    member.launch.set_env("CETERA_TEST_WAL_SEGMENT_BYTES", 1 << 20);
+    member.launch.set_env("CETERA_TEST_LOG_SEGMENT_BYTES", 1 << 20);
+    member
+}
+
+pub(super) fn keys_of(member: &Member) -> String {
+    member.line("get a --from-key --keys-only")
 }
 
 /// A scratch directory. Paths and commands are relative to it.
 pub(super) struct Site(tempfile::TempDir);
-
-pub(super) struct Member {
-    pub(super) server: Server,
-    pub(super) endpoint: String,
-}
 
 impl Site {
     /// Holds a stopped member in `data`, with the key `a` and its log in `wal`.
     pub(super) fn new() -> Site {
         let site = Site(tempfile::tempdir().expect("a directory"));
         let member = site.start("data", Some("wal"));
-        member.ctl("put a precious");
+        member.line("put a precious");
         await_record(&site.path("data"), "precious");
         site
     }
@@ -40,20 +41,15 @@ impl Site {
         self.0.path().join("site").join(name)
     }
 
-    fn launch(&self, data: &str, wal: Option<&str>) -> Launch {
-        launch(self.0.path(), &self.path(data))
-            .with_flags(wal.map(|wal| format!("--wal-dir={}", self.path(wal).display())))
+    pub(super) fn member(&self, data: &str, wal: Option<&str>) -> Member {
+        let mut member = member_on(&self.path(data), "warn");
+        member.launch.flags.extend(wal.map(|wal| format!("--wal-dir={}", self.path(wal).display())));
+        member
     }
 
     pub(super) fn start(&self, data: &str, wal: Option<&str>) -> Member {
-        self.start_as(data, wal, "get any")
-    }
-
-    /// Starts a member, and waits for it with the `etcdctl` command `probe`.
-    pub(super) fn start_as(&self, data: &str, wal: Option<&str>, probe: &str) -> Member {
-        let launch = self.launch(data, wal);
-        let member = Member::start(&launch);
-        assert!(member.try_ctl(probe).is_ok(), "{}", launch.last_lines());
+        let member = self.member(data, wal);
+        member.start().await_ready();
         member
     }
 
@@ -65,7 +61,7 @@ impl Site {
     }
 
     pub(super) fn assert_fails(&self, data: &str, wal: Option<&str>, reason: &str) {
-        let (status, log) = Member::start(&self.launch(data, wal)).server.await_exit();
+        let (status, log) = self.member(data, wal).start().await_exit();
         assert!(status.code() == Some(1) && log.contains(reason), "{data} with {wal:?}: {log}");
     }
 
@@ -77,27 +73,6 @@ impl Site {
         let text = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
         assert!(status.success(), "{script}: {text}");
         text
-    }
-}
-
-impl Member {
-    pub(super) fn start(launch: &Launch) -> Member {
-        Member { server: launch.start().expect("the binary runs"), endpoint: launch.address() }
-    }
-
-    pub(super) fn try_ctl(&self, line: &str) -> Result<String, String> {
-        let mut command = Command::new(CETERA);
-        command.args(["ctl", "--command-timeout=30s", "--dial-timeout=30s", "--endpoints", &self.endpoint]);
-        run(command.args(line.split(' ')))
-    }
-
-    pub(super) fn ctl(&self, line: &str) -> String {
-        let output = self.try_ctl(line).unwrap_or_else(|error| panic!("{line}: {error}"));
-        output.split_whitespace().collect::<Vec<_>>().join(" ")
-    }
-
-    pub(super) fn keys(&self) -> String {
-        self.ctl("get a --from-key --keys-only")
     }
 }
 
@@ -118,8 +93,5 @@ pub(super) fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 pub(super) fn await_record(data: &Path, text: &str) {
     let mut grep = Command::new("grep");
     grep.args(["-rqsF", text]).arg(data.join("member/log"));
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-    while !grep.status().expect("grep runs").success() {
-        assert!(std::time::Instant::now() < deadline, "{text} does not reach the revision log");
-    }
+    until("the record to be written", || grep.status().expect("grep runs").success());
 }

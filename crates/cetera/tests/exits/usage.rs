@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use cetera_server::flags::table::SECTIONS;
-use cetera_testbed::process::Launch;
+use cetera_testbed::Member;
 
 use super::CETERA;
 
@@ -54,15 +54,12 @@ fn a_usage_error_says_how_to_list_the_flags() {
 #[test]
 fn the_console_url_is_logged_once_without_a_terminal() {
     for (flag, expected) in [("--console=auto", 1), ("--console=off", 0)] {
-        let dir = tempfile::tempdir().expect("a directory");
-        let mut launch = Launch::new(CETERA.as_ref(), dir.path()).expect("free ports");
-        launch.log_level = "info";
-        launch.flags.push(flag.into());
-        let server = launch.start().expect("the binary runs");
+        let server = Member::alone(CETERA, "m", &[flag]);
+        server.start();
         // This line follows the console's.
         server.await_log("serving client traffic");
         let log = server.log();
-        let line = format!(r#""msg":"web console is available","url":"http://{}/ui/"}}"#, launch.address());
+        let line = format!(r#""msg":"web console is available","url":"http://{}/ui/"}}"#, server.address());
         assert_eq!((log.matches(&line).count(), log.matches("/ui/").count()), (expected, expected), "{log}");
     }
 }

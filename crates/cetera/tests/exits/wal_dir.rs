@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use super::site::{Site, tree};
+use super::site::{Site, keys_of, tree};
+use crate::ctl::Ctl as _;
 
 /// Makes the directories look as they did before the ownership files existed.
 const MAKE_LEGACY: &str = "rm data/member/wal-id wal/owner wal/lock";
@@ -42,16 +43,16 @@ fn a_copy_never_uses_the_log_of_the_original() {
     site.assert_fails("hot", None, "another process is using this write-ahead log");
     site.sh("mv hidden data");
     for (data, wal) in [("dereferenced", None), ("complete", Some("complete-wal"))] {
-        site.start(data, wal).ctl("put drill 1");
-        assert_eq!(site.start(data, None).keys(), "a drill");
+        site.start(data, wal).line("put drill 1");
+        assert_eq!(keys_of(&site.start(data, None)), "a drill");
     }
-    original.ctl("put live 1");
+    original.line("put live 1");
     drop(original);
 
     site.assert_refused("data", Some("complete-wal"), "move its files");
     site.sh("mv data current; mv copy data");
     site.assert_refused("data", Some("wal"), "outdated copy");
-    assert_eq!(site.start("current", None).keys(), "a live");
+    assert_eq!(keys_of(&site.start("current", None)), "a live");
 }
 
 #[test]
@@ -76,7 +77,7 @@ fn a_missing_or_foreign_log_stops_the_start() {
         site.assert_refused("new", Some("wal"), "is it etcd's?");
         site.sh("rm -r wal data/member/wal");
         site.assert_refused("data", None, "there is no write-ahead log");
-        assert_eq!(site.start("data", Some("away")).keys(), "a");
+        assert_eq!(keys_of(&site.start("data", Some("away"))), "a");
     }
 }
 
@@ -94,7 +95,7 @@ fn directories_can_be_moved_and_backed_up() {
         ("mv restored/member/wal restored-wal", "restored", Some("restored-wal")),
     ] {
         site.sh(script);
-        assert_eq!(site.start(data, wal).keys(), "a", "{script}");
+        assert_eq!(keys_of(&site.start(data, wal)), "a", "{script}");
     }
 }
 
@@ -102,18 +103,18 @@ fn directories_can_be_moved_and_backed_up() {
 fn nested_log_is_linked_absolutely_and_can_be_backed_up_and_restored() {
     let site = Site::new();
     for (data, wal) in [("nested", "nested/wal"), ("same", "same")] {
-        site.start(data, Some(wal)).ctl("put b 1");
+        site.start(data, Some(wal)).line("put b 1");
         // Older releases cannot follow a relative link.
         assert_eq!(fs::read_link(site.path(data).join("member/wal")).expect("a link"), site.path(wal));
         site.sh(&format!("rm -rf copy; {}; mv copy/member/wal copy/wal", cold_copy(data, "copy")));
-        assert_eq!(site.start("copy", Some("copy/wal")).keys(), "b");
+        assert_eq!(keys_of(&site.start("copy", Some("copy/wal"))), "b");
     }
     let restore = "$CETERA util snapshot restore saved.db --data-dir nested --wal-dir nested/wal";
     site.sh("$CETERA util snapshot salvage nested saved.db; mv nested/member nested/member.old");
     assert!(site.sh(&format!("! {restore}")).contains("not empty or could not be read: found wal"));
     site.sh(&format!("mv nested/wal nested/wal.old; {restore}"));
     assert!(fs::read_link(site.path("nested/member/wal")).expect("a link").is_absolute());
-    assert_eq!(site.start("nested", Some("nested/wal")).keys(), "b");
+    assert_eq!(keys_of(&site.start("nested", Some("nested/wal"))), "b");
 }
 
 #[test]
@@ -132,7 +133,7 @@ fn first_start_moves_a_restored_log_to_wal_dir() {
         &format!("{copy}; rm -r d/member/wal"),
     ] {
         site.sh(&format!("rm -rf d w; cp -a restored d; {state}"));
-        assert_eq!(site.start("d", Some("w")).keys(), "a", "{state}");
+        assert_eq!(keys_of(&site.start("d", Some("w"))), "a", "{state}");
         assert_eq!(fs::read_link(site.path("d/member/wal")).expect("a link"), site.path("w"), "{state}");
     }
     // Neither another member's log nor a copy that has been used is overwritten.
@@ -151,9 +152,9 @@ fn first_start_moves_a_restored_log_to_wal_dir() {
 fn a_stopped_member_is_salvaged_and_restored() {
     let site = Site::new();
     let member = site.start("data", None);
-    member.ctl("user add reader:secret");
-    let lease = member.ctl("lease grant 600").split(' ').nth(1).expect("an ID").to_owned();
-    member.ctl(&format!("put b leased --lease={lease}"));
+    member.line("user add reader:secret");
+    let lease = member.line("lease grant 600").split(' ').nth(1).expect("an ID").to_owned();
+    member.line(&format!("put b leased --lease={lease}"));
     crate::exits::site::await_record(&site.path("data"), "leased");
     assert!(site.sh("! $CETERA util snapshot salvage data saved.db").contains("stop it first"));
     drop(member);
@@ -169,11 +170,11 @@ fn a_stopped_member_is_salvaged_and_restored() {
     site.assert_refused("copy", None, "it is a copy of");
     site.assert_refused("restored", Some("wal"), "move its files");
     let restored = site.start("restored", Some("restored-wal"));
-    assert_eq!((&*restored.keys(), &*restored.ctl("user list")), ("a b", "reader"));
-    assert!(restored.ctl(&format!("lease timetolive --keys {lease}")).contains("keys([b])"));
+    assert_eq!((&*keys_of(&restored), &*restored.line("user list")), ("a b", "reader"));
+    assert!(restored.line(&format!("lease timetolive --keys {lease}")).contains("keys([b])"));
 
     let said = site.sh("rm wal/*; $CETERA util snapshot salvage data keys.db");
     assert!(said.contains("there is no write-ahead log") && said.contains("may be incomplete"), "{said}");
     site.sh("$CETERA util snapshot restore keys.db --data-dir keys");
-    assert_eq!(site.start("keys", None).keys(), "a b");
+    assert_eq!(keys_of(&site.start("keys", None)), "a b");
 }

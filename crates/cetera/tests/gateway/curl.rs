@@ -1,10 +1,10 @@
 //! The `curl` lines of etcd's documentation, from the page "Why gRPC gateway" (3.5 to 3.7), with the answers it shows.
 
-use cetera_testbed::process::Place;
+use cetera_testbed::Cluster;
 use serde_json::{Value, json};
 
 use super::http::Connection;
-use super::serving;
+use crate::programs::CETERA;
 
 /// What `curl -d` sends besides: the server must not care that this is no form.
 const HEADERS: [(&str, &str); 3] =
@@ -35,10 +35,8 @@ fn post(address: &str, path: &str, body: &str) -> Value {
 
 #[test]
 fn curl_examples_from_etcds_documentation_work() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let at = place.client.clone();
-    let _server = serving(dir.path(), &[place]);
+    let cluster = Cluster::start(CETERA, 1, &[]);
+    let at = cluster[0].address().to_owned();
 
     // Put and get keys.
     let answer = post(&at, "/v3/kv/put", r#"{"key": "Zm9v", "value": "YmFy"}"#);

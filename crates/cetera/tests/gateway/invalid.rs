@@ -1,18 +1,16 @@
 //! Tests that invalid JSON requests are reported instead of being ignored.
 
-use cetera_testbed::process::Place;
+use cetera_testbed::Cluster;
 use serde_json::json;
 
 use super::http::Connection;
-use super::serving;
+use crate::programs::CETERA;
 
 /// J-2, J-5 and TX-4.
 #[test]
 fn invalid_requests_are_reported() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let address = place.client.clone();
-    let _server = serving(dir.path(), &[place]);
+    let cluster = Cluster::start(CETERA, 1, &[]);
+    let address = cluster[0].address().to_owned();
     let connect = || Connection::open(&address).expect("it listens");
     let post = |path: &str, body: &str| connect().ask(&format!("POST {path}"), &[], body).expect("a response");
 

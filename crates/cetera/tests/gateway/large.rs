@@ -1,10 +1,11 @@
 //! Tests responses that the services produce in parts and the gateway sends in chunks.
 
-use cetera_testbed::process::Place;
+use cetera_testbed::Cluster;
 use serde_json::{Value, json};
 
+use super::base64;
 use super::http::{Connection, Messages};
-use super::{base64, serving, serving_with};
+use crate::programs::CETERA;
 
 const KEYS: usize = 12;
 const VALUE_BYTES: usize = 1_400_000;
@@ -38,10 +39,8 @@ fn next_events(watch: &mut Messages) -> usize {
 /// J-5.
 #[test]
 fn a_large_watch_response_is_one_chunk() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let address = place.client.clone();
-    let _server = serving(dir.path(), &[place]);
+    let cluster = Cluster::start(CETERA, 1, &[]);
+    let address = cluster[0].address().to_owned();
     // The second client does not read until the first has finished.
     for mut watch in watch_large_delete(&address, 4, [json!({}), json!({})]) {
         assert_eq!([next_events(&mut watch), next_events(&mut watch)], [4, 1]);
@@ -51,10 +50,8 @@ fn a_large_watch_response_is_one_chunk() {
 /// J-5.
 #[test]
 fn a_watch_response_that_exceeds_the_memory_limit_is_an_error() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let address = place.client.clone();
-    let _server = serving_with(dir.path(), &[place], &["--memory-limit=64MiB"]);
+    let cluster = Cluster::start(CETERA, 1, &["--memory-limit=64MiB"]);
+    let address = cluster[0].address().to_owned();
     let keys = 32;
     let [mut whole, mut fragments] = watch_large_delete(&address, keys, [json!({}), json!({"fragment": true})]);
     let error = whole.wait().expect("the chunk is one message")["error"].take();
@@ -66,10 +63,8 @@ fn a_watch_response_that_exceeds_the_memory_limit_is_an_error() {
 
 #[test]
 fn large_responses_are_complete() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let address = place.client.clone();
-    let _server = serving(dir.path(), &[place]);
+    let cluster = Cluster::start(CETERA, 1, &[]);
+    let address = cluster[0].address().to_owned();
     // All requests share one connection, so each response must end exactly.
     let mut connection = Connection::open(&address).expect("it listens");
     let mut post = |path: &str, body: &Value| {

@@ -4,12 +4,13 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use cetera_testbed::process::Place;
+use cetera_testbed::Cluster;
 use cetera_testbed::wait::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 
+use super::base64;
 use super::http::{Connection, Messages};
-use super::{base64, serving};
+use crate::programs::CETERA;
 
 /// Where a cluster of PostgreSQL has its keys, and where that range ends.
 const PREFIX: &str = "/service/orders/";
@@ -215,28 +216,17 @@ fn turn_users_on(member: &str) {
     }
 }
 
-/// The place of the member that leads.
-fn leading(places: &[Place]) -> usize {
-    let leads = |place: &Place| {
-        let (_, status) = Connection::open(&place.client)
-            .and_then(|mut member| member.ask("POST /v3/maintenance/status", &[], "{}"))
-            .expect("it serves");
-        status["leader"].is_string() && status["leader"] == status["header"]["member_id"]
-    };
-    eventually("a leader", || places.iter().position(leads).ok_or("there is none"))
-}
-
 #[test]
 fn patroni_keeps_its_leader_while_members_fail() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let places = Place::group(3, 0).expect("free ports");
-    let mut servers = serving(dir.path(), &places);
-    let leads = leading(&places);
-    turn_users_on(&places[leads].client);
+    let mut cluster = Cluster::start(CETERA, 3, &[]);
+    let leads = cluster.leader();
+    turn_users_on(cluster[leads].address());
+    cluster.set_user("root", "top");
+    cluster.settle();
 
     // One node talks to the member that leads, the other one to another.
-    let mut ann = Client::start("ann", "secret", &places[leads].client);
-    let mut bob = Client::start("bob", "secret", &places[(leads + 1) % 3].client);
+    let mut ann = Client::start("ann", "secret", cluster[leads].address());
+    let mut bob = Client::start("bob", "secret", cluster[(leads + 1) % 3].address());
     assert_eq!((ann.members.len(), bob.members.len()), (3, 3));
     let (keys, revision) = bob.keys();
     assert_eq!(keys, [] as [Value; 0]);
@@ -256,9 +246,10 @@ fn patroni_keeps_its_leader_while_members_fail() {
     assert_eq!(ann.keys().0.len(), 2);
 
     // The member that leads dies: the lease lives on, and so does the watch at another member.
-    servers.remove(leads).kill().expect("it ran");
+    cluster[leads].check_running().expect("it ran");
+    cluster[leads].kill();
     assert_eq!(ann.renew(&anns), Some(TTL_SECONDS.to_string()));
-    assert_ne!(ann.members[0], places[leads].client);
+    assert_ne!(ann.members[0], cluster[leads].address());
     let leader = ann.keys().0.into_iter().find(|kv| kv["key"] == base64(LEADER)).expect("it is held");
     assert_eq!((&leader["value"], &leader["lease"]), (&json!(base64("ann")), &json!(anns)));
 
@@ -279,10 +270,8 @@ fn patroni_keeps_its_leader_while_members_fail() {
 
 #[test]
 fn a_wrong_password_is_reported_as_such() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let at = place.client.clone();
-    let _server = serving(dir.path(), &[place]);
+    let cluster = Cluster::start(CETERA, 1, &[]);
+    let at = cluster[0].address().to_owned();
     let mut member = Connection::open(&at).expect("it listens");
     let user = json!({"name": "patroni", "password": "wrong"}).to_string();
     let mut log_in = || member.ask("POST /v3/auth/authenticate", &headers(None), &user).expect("an answer");

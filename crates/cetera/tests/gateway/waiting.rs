@@ -1,21 +1,21 @@
 //! Tests that a lock request through the JSON API outlives its token.
 
-use cetera_testbed::process::Place;
+use cetera_testbed::Cluster;
 use serde_json::{Value, json};
 
+use super::base64;
 use super::http::Connection;
-use super::{base64, serving_with};
+use crate::programs::CETERA;
 
 ///
 #[test]
 fn a_standby_takes_over_after_its_token_has_become_old() {
     let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let address = place.client.clone();
     let secret = dir.path().join("secret");
     std::fs::write(&secret, "s".repeat(32)).expect("a writable directory");
     let tokens = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.display());
-    let _server = serving_with(dir.path(), &[place], &[&tokens, "--bcrypt-cost=4"]);
+    let cluster = Cluster::start(CETERA, 1, &[&tokens, "--bcrypt-cost=4"]);
+    let address = cluster[0].address().to_owned();
     let post = |path: &str, headers: &[(&str, &str)], body: Value| {
         let mut connection = Connection::open(&address).expect("it listens");
         let (status, response) =

@@ -1,18 +1,17 @@
 //! Tests the watch guarantees through the JSON API.
 
-use cetera_testbed::process::Place;
+use cetera_testbed::Cluster;
 use serde_json::{Value, json};
 
+use super::base64;
 use super::http::Connection;
-use super::{base64, serving};
+use crate::programs::CETERA;
 
 /// W-1, W-2, W-7, W-11.
 #[test]
 fn a_watch_has_resumable_headers_and_ends_with_its_permission() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::alone().expect("free ports");
-    let address = place.client.clone();
-    let _server = serving(dir.path(), &[place]);
+    let cluster = Cluster::start(CETERA, 1, &[]);
+    let address = cluster[0].address().to_owned();
     let connect = || Connection::open(&address).expect("it listens");
     let post = |path: &str, body: Value| {
         let (status, response) =

@@ -7,13 +7,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use cetera_testbed::process::SIGTERM;
+use cetera_testbed::Member;
 use cetera_testbed::wait::eventually;
-use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::member::{Member, Place, ctl, until};
-use super::{cluster, leader};
+use crate::ctl::Ctl as _;
+use crate::group::{listing, sole, three};
 
 fn lines(path: &Path) -> Vec<Value> {
     let text = std::fs::read_to_string(path).expect("the member has ended, and the log with it");
@@ -21,8 +20,7 @@ fn lines(path: &Path) -> Vec<Value> {
 }
 
 /// A call of the JSON gateway; its answer.
-fn post(client: &str, path: &str, token: &str, body: &Value) -> Value {
-    let address = client.strip_prefix("http://").expect("no TLS");
+fn post(address: &str, path: &str, token: &str, body: &Value) -> Value {
     let mut stream = TcpStream::connect(address).expect("served");
     let (body, token) =
         (body.to_string(), if token.is_empty() { String::new() } else { format!("Authorization: {token}\r\n") });
@@ -34,19 +32,13 @@ fn post(client: &str, path: &str, token: &str, body: &Value) -> Value {
     serde_json::from_str(body).unwrap_or_else(|error| panic!("{error}: {body}"))
 }
 
-fn ends(member: Member) {
-    member.signal(SIGTERM);
-    drop(member.await_exit());
-}
-
 #[test]
 fn the_audit_log_records_users_and_their_changes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
+    let (member, log) = (sole("one"), dir.path().join("audit.log"));
     let flag = format!("--audit-log={}", log.display());
-    let member = place.start(&[&flag, &cluster(&[&place])]);
-    member.await_serving();
-    let call = |arguments: &[&str]| ctl(&place.client, arguments);
+    member.start_with(&[&flag]).await_ready();
+    let call = |arguments: &[&str]| member.ctl(arguments);
     call(&["put", "a", "never told"]).expect("done");
     call(&["get", "a"]).expect("done");
     call(&["del", "a", "b"]).expect("done");
@@ -64,13 +56,13 @@ fn the_audit_log_records_users_and_their_changes() {
     call(&["--user=ann:wrong", "get", "a"]).expect_err("another password");
     call(&["--user=ann:hidden", "watch", "w"]).expect_err("no right to it");
     let login = json!({"name": "root", "password": "hidden"});
-    let token = post(&place.client, "/v3/auth/authenticate", "", &login);
+    let token = post(member.address(), "/v3/auth/authenticate", "", &login);
     let token = token["token"].as_str().expect("a token");
     // A key that is no text, and a transaction of which one half is done.
     let op = |key: &str| json!([{"request_put": {"key": key, "value": "bmV2ZXIgdG9sZA=="}}]);
     let txn = json!({"compare": [], "success": op("/wA="), "failure": op("Yg==")});
-    let done = post(&place.client, "/v3/kv/txn", token, &txn);
-    ends(member);
+    let done = post(member.address(), "/v3/kv/txn", token, &txn);
+    member.stop();
 
     let text = std::fs::read_to_string(&log).expect("there");
     for secret in ["never told", "hidden", "wrong", "bmV2", token] {
@@ -125,58 +117,56 @@ fn await_line(log: &Path, texts: &[&str]) -> Value {
     })
 }
 
-fn enable_auth(place: &Place) {
+fn enable_auth(member: &Member) {
     for command in ["user add root:hidden", "user grant-role root root", "auth enable"] {
-        until(&place.client, &command.split(' ').collect::<Vec<_>>(), |_| true);
+        member.ok(&command.split(' ').collect::<Vec<_>>());
     }
 }
 
 #[test]
 fn a_deletion_can_be_traced_through_its_lease() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
-    let member = place.start(&[&format!("--audit-log={}", log.display()), &cluster(&[&place])]);
-    member.await_serving();
-    let granted = post(&place.client, "/v3/lease/grant", "", &json!({"TTL": 3600}));
-    post(&place.client, "/v3/kv/put", "", &json!({"key": base64("leased"), "lease": granted["ID"]}));
+    let (member, log) = (sole("one"), dir.path().join("audit.log"));
+    member.start_with(&[&format!("--audit-log={}", log.display())]).await_ready();
+    let granted = post(member.address(), "/v3/lease/grant", "", &json!({"TTL": 3600}));
+    post(member.address(), "/v3/kv/put", "", &json!({"key": base64("leased"), "lease": granted["ID"]}));
     let lease = format!("{:x}", granted["ID"].as_str().and_then(|id| id.parse::<i64>().ok()).expect("an ID"));
     assert_eq!(await_line(&log, &["LeaseGrant"])["lease"], lease);
     assert_eq!(await_line(&log, &["KV/Put"])["keys"], json!([{"put": "leased", "lease": lease}]));
 
-    post(&place.client, "/v3/lock/lock", "", &json!({"name": base64("job")}));
+    post(member.address(), "/v3/lock/lock", "", &json!({"name": base64("job")}));
     let lock = await_line(&log, &["Lock/Lock"]);
     assert_eq!(lock["keys"][0]["put"], format!("job/{}", lock["lease"].as_str().expect("a lease")));
 
-    let mut waiter = TcpStream::connect(place.client.trim_start_matches("http://")).expect("served");
+    let mut waiter = TcpStream::connect(member.address()).expect("served");
     let body = json!({"name": base64("job"), "lease": granted["ID"]}).to_string();
     write!(waiter, "POST /v3/lock/lock HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).expect("sent");
     assert_eq!(await_line(&log, &[&format!("job/{lease}")])["result"], Value::Null);
 
-    post(&place.client, "/v3/lease/grant", "", &json!({"ID": 255, "TTL": 1}));
+    post(member.address(), "/v3/lease/grant", "", &json!({"ID": 255, "TTL": 1}));
     assert_eq!(await_line(&log, &["lease-expiry"])["lease"], "ff");
 }
 
 #[test]
 fn the_logs_are_private_and_show_no_password_in_a_name() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (place, log) = (Place::new("one", dir.path()), dir.path().join("link.log"));
+    let (member, log) = (sole("one"), dir.path().join("link.log"));
     let (flag, server_log) = (format!("--audit-log={}", log.display()), dir.path().join("server.log"));
     let outputs = format!("--log-outputs=stderr,{}", server_log.display());
     let rotation = r#"--log-rotation-config-json={"maxsize":1,"compress":true}"#;
-    let flags = [&flag, &cluster(&[&place]), &outputs, rotation, "--enable-log-rotation", "--bcrypt-cost=4"];
+    let flags = [&*flag, &outputs, rotation, "--enable-log-rotation", "--bcrypt-cost=4"];
     // Rotation keeps a link, and a collector's group keeps its access.
     std::os::unix::fs::symlink(dir.path().join("audit.log"), &log).expect("a link");
     std::fs::write(&log, "").expect("a file");
     std::fs::set_permissions(&log, std::fs::Permissions::from_mode(0o644)).expect("a mode");
-    let member = place.start(&flags);
-    member.await_serving();
+    member.start_with(&flags).await_ready();
     for _ in 0..3 {
-        post(&place.client, "/v3/kv/put", "", &json!({"key": base64(&"k".repeat(600 << 10))}));
+        post(member.address(), "/v3/kv/put", "", &json!({"key": base64(&"k".repeat(600 << 10))}));
     }
-    enable_auth(&place);
-    post(&place.client, "/v3/auth/authenticate", "", &json!({"name": "root:hidden", "password": "other"}));
+    enable_auth(&member);
+    post(member.address(), "/v3/auth/authenticate", "", &json!({"name": "root:hidden", "password": "other"}));
     assert_eq!(await_line(&log, &["Authenticate"])["name"], "<unknown user>");
-    post(&place.client, "/v3/lock/lock", "", &json!({"name": base64(&"n".repeat(1 << 20)), "lease": 1}));
+    post(member.address(), "/v3/lock/lock", "", &json!({"name": base64(&"n".repeat(1 << 20)), "lease": 1}));
     assert_eq!(await_line(&log, &["Lock/Lock", "too large"])["abridged"], true);
     assert!(!member.await_log("invalid authentication was requested").contains("hidden"));
     let modes = eventually("a compressed backup", || {
@@ -194,16 +184,12 @@ fn the_logs_are_private_and_show_no_password_in_a_name() {
 #[test]
 fn a_crash_leaves_a_marker_and_a_clean_stop_does_not() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
-    let start = || {
-        let member = place.start(&[&format!("--audit-log={}", log.display()), &cluster(&[&place])]);
-        member.await_serving();
-        member
-    };
+    let (member, log) = (sole("one"), dir.path().join("audit.log"));
+    let start = || member.start_with(&[&format!("--audit-log={}", log.display())]).await_ready();
     std::os::unix::fs::symlink(dir.path().join("target.log"), &log).expect("a link");
-    drop(start());
+    start().kill();
     assert_eq!(std::fs::metadata(&log).expect("the log exists").permissions().mode() & 0o777, 0o600);
-    (0..2).for_each(|_| ends(start()));
+    (0..2).for_each(|_| start().stop());
     assert_eq!(lines(&log).iter().map(|line| &line["interrupted"]).collect::<Vec<_>>(), [true]);
 }
 
@@ -211,32 +197,28 @@ fn a_crash_leaves_a_marker_and_a_clean_stop_does_not() {
 #[ignore = "slow: run ./scripts/test --all"]
 fn an_automatic_join_and_a_write_through_a_lagging_follower_name_their_cause() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (places, log) =
-        (["one", "two", "three"].map(|name| Place::new(name, dir.path())), dir.path().join("audit.log"));
+    let (mut cluster, log) = (three(&[]), dir.path().join("audit.log"));
     let flag = format!("--audit-log={}", log.display());
-    let mut members = Vec::new();
-    for (at, place) in places.iter().enumerate() {
-        let list = cluster(&places.each_ref()[..=at]);
-        members.push((place, place.start(&[&flag, &list, "--initial-cluster-state=auto", "--bcrypt-cost=4"])));
-        members[at].1.await_serving();
+    for (at, member) in cluster.iter().enumerate() {
+        let list = listing(&cluster[..=at]);
+        member.start_with(&[&flag, &list, "--initial-cluster-state=auto", "--bcrypt-cost=4"]).await_ready();
         for method in ["MemberAdd", "MemberPromote"].into_iter().filter(|_| at > 0) {
-            assert_eq!(await_line(&log, &[method, &place.peer])["cause"], "auto");
+            assert_eq!(await_line(&log, &[method, &member.peer_url()])["cause"], "auto");
         }
     }
-    let first = leader(&members).0;
+    cluster.set_user("root", "hidden");
+    let first = &cluster[cluster.settle()];
     enable_auth(first);
-    let (follower, process) = members.iter().find(|(place, _)| place.name != first.name).expect("a follower");
+    let follower = cluster.iter().find(|member| member.name() != first.name()).expect("a follower");
     for round in 0..10 {
-        process.signal(Signal::STOP.as_raw());
-        let login = eventually("a login", || {
-            let login =
-                post(&first.client, "/v3/auth/authenticate", "", &json!({"name": "root", "password": "hidden"}));
-            login["token"].as_str().map(str::to_owned).ok_or(login)
-        });
+        follower.pause();
+        cluster.settle();
+        let login = post(first.address(), "/v3/auth/authenticate", "", &json!({"name": "root", "password": "hidden"}));
+        let login = login["token"].as_str().expect("a token");
         let key = format!("round {round}");
         std::thread::scope(|scope| {
-            scope.spawn(|| post(&follower.client, "/v3/kv/put", &login, &json!({"key": base64(&key)})));
-            process.signal(Signal::CONT.as_raw());
+            scope.spawn(|| post(follower.address(), "/v3/kv/put", login, &json!({"key": base64(&key)})));
+            follower.resume();
         });
         assert_eq!(await_line(&log, &[&key])["user"], "root");
     }
@@ -248,14 +230,13 @@ fn an_automatic_join_and_a_write_through_a_lagging_follower_name_their_cause() {
 fn a_slow_audit_log_blocks_no_request_and_reports_dropped_records() {
     const PUTS: usize = 400;
     let dir = tempfile::tempdir().expect("a directory");
-    let (place, log) = (Place::new("one", dir.path()), dir.path().join("audit.log"));
+    let (member, log) = (sole("one"), dir.path().join("audit.log"));
     assert!(Command::new("mkfifo").arg(&log).status().expect("there is a mkfifo").success());
     let pipe = std::fs::OpenOptions::new().read(true).write(true).open(&log).expect("a pipe");
-    let member = place.start(&[&format!("--audit-log={}", log.display()), &cluster(&[&place])]);
-    member.await_serving();
+    member.start_with(&[&format!("--audit-log={}", log.display())]).await_ready();
     let put = |number: usize| {
         let key = format!("{number}/{}", "long".repeat(16 << 10));
-        let answer = post(&place.client, "/v3/kv/put", "", &json!({"key": base64(&key), "value": ""}));
+        let answer = post(member.address(), "/v3/kv/put", "", &json!({"key": base64(&key), "value": ""}));
         assert!(answer["header"].is_object(), "{answer}");
     };
     (0..PUTS).for_each(put);
@@ -271,9 +252,9 @@ fn a_slow_audit_log_blocks_no_request_and_reports_dropped_records() {
         }
     }
     assert!(counts["missing"] > 0 && counts["told"] > 0, "{counts:?}");
-    ctl(&place.client, &["put", "after", "it"]).expect("done");
+    member.ok(&["put", "after", "it"]);
     assert_eq!(next()["keys"], json!([{"put": "after"}]));
-    ends(member);
+    member.stop();
 }
 
 fn base64(text: &str) -> String {

@@ -4,37 +4,28 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use crate::group::member::{Member, Place, ctl, until};
-use crate::group::{cluster, id_of, three};
+use cetera_testbed::Member;
+
+use crate::ctl::Ctl as _;
+use crate::group::{id_of, listing, sole, three};
 
 const FAST: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
 
-fn start(place: &Place, cluster: &str) -> Member {
-    place.start(&[&[cluster], &FAST[..]].concat())
-}
-
-fn address(url: &str) -> &str {
-    url.trim_start_matches("http://")
-}
-
 #[test]
 fn a_quorum_can_enable_auth() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let places = three(&dir);
-    let all = cluster(&places.each_ref());
-    let members = [&places[0], &places[1]].map(|place| start(place, &all));
-    members.iter().for_each(Member::await_serving);
+    let cluster = three(&FAST);
+    cluster[..2].iter().for_each(|member| _ = member.start());
+    cluster.settle();
     // The third member's host accepts connections, but never responds.
-    let frozen = TcpListener::bind(address(&places[2].peer)).expect("the reserved port");
+    let frozen = TcpListener::bind(&cluster[2].launch.place.peer).expect("the reserved port");
     for command in [&["user", "add", "root:pw"][..], &["user", "grant-role", "root", "root"], &["auth", "enable"]] {
-        ctl(&places[0].client, command).expect("a quorum is enough");
+        cluster[0].ctl(command).expect("a quorum is enough");
     }
     drop(frozen);
-    let late = start(&places[2], &all);
-    late.await_serving();
-    let error = ctl(&places[2].client, &["get", "key", "--consistency=s"]).expect_err("auth is enabled");
+    cluster[2].start().await_log("ready to serve client requests");
+    let error = cluster[2].ctl(&["get", "key", "--consistency=s"]).expect_err("auth is enabled");
     assert!(error.contains("user name is empty"), "{error}");
-    ctl(&places[2].client, &["--user=root:pw", "get", "key"]).expect("a login at the late member");
+    cluster[2].ctl(&["--user=root:pw", "get", "key"]).expect("a login at the late member");
 }
 
 /// A stand-in for a member whose release has no auth.
@@ -44,8 +35,8 @@ struct Outdated {
     streams: Vec<TcpStream>,
 }
 
-fn serve_outdated(place: &Place, cluster_id: &str) -> Arc<Mutex<Outdated>> {
-    let listener = TcpListener::bind(address(&place.peer)).expect("the reserved port");
+fn serve_outdated(member: &Member, cluster_id: &str) -> Arc<Mutex<Outdated>> {
+    let listener = TcpListener::bind(&member.launch.place.peer).expect("the reserved port");
     let shared = Arc::new(Mutex::new(Outdated { cluster_id: cluster_id.to_owned(), streams: Vec::new() }));
     let outdated = Arc::clone(&shared);
     std::thread::spawn(move || {
@@ -69,16 +60,14 @@ fn serve_outdated(place: &Place, cluster_id: &str) -> Arc<Mutex<Outdated>> {
 
 #[test]
 fn an_outdated_learner_blocks_the_first_change_only_while_it_runs() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let [one, two, _] = &three(&dir);
-    let member = one.start(&[&cluster(&[one]), "--raft-read-timeout=60s"]);
-    member.await_serving();
-    let added = until(&one.client, &["member", "add", "two", "--learner", "--peer-urls", &two.peer], |_| true);
+    let [one, two] = &["one", "two"].map(sole);
+    let member = one.start_with(&[&listing([one]), "--raft-read-timeout=60s"]).await_ready();
+    let added = one.ok(&["member", "add", "two", "--learner", "--peer-urls", &two.peer_url()]);
     let cluster_id = added.lines().next().and_then(|line| line.rsplit(' ').next()).expect("a cluster ID").to_owned();
     let outdated = serve_outdated(two, &cluster_id);
-    let (from, to) = (id_of(&one.client, two), id_of(&one.client, one));
+    let (from, to) = (id_of(one, two), id_of(one, one));
     let connect = || {
-        let mut stream = TcpStream::connect(address(&one.peer)).expect("the peer port");
+        let mut stream = TcpStream::connect(&one.launch.place.peer).expect("the peer port");
         let head = format!(
             "GET /cetera/peer HTTP/1.1\r\nHost: one\r\nConnection: Upgrade\r\nUpgrade: cetera-peer/1\r\n\
              x-cetera-stream: append\r\nX-Server-Version: 3.7.0\r\nX-Server-From: {from}\r\nX-Raft-To: {to}\r\n\
@@ -89,13 +78,13 @@ fn an_outdated_learner_blocks_the_first_change_only_while_it_runs() {
     };
     let _before = connect();
     member.await_log("peer became active");
-    let error = ctl(&one.client, &["role", "add", "r"]).expect_err("the learner would exit");
+    let error = one.ctl(&["role", "add", "r"]).expect_err("the learner would exit");
     assert!(error.contains("not capable"), "{error}");
     member.await_log("a member runs an older release");
 
     // A member of another cluster at that address is not the learner.
     *outdated.lock().expect("no panic") = Outdated { cluster_id: "1".to_owned(), streams: Vec::new() };
-    ctl(&one.client, &["role", "add", "r"]).expect("the learner is down");
+    one.ctl(&["role", "add", "r"]).expect("the learner is down");
     member.await_log(r#""error":"cluster ID mismatch""#);
 
     outdated.lock().expect("no panic").cluster_id.clone_from(&cluster_id);

@@ -16,87 +16,67 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 
+use cetera_testbed::cluster::settle;
 use cetera_testbed::wait::eventually;
+use cetera_testbed::{Cluster, Member};
 
-use crate::group::cluster;
-use crate::group::member::{CETERA, Member, Place, until};
+use crate::ctl::Ctl as _;
+use crate::group::{id_of, listing, named};
+use crate::programs::CETERA;
 
 const FLAGS: [&str; 4] =
     ["--initial-cluster-state=auto", "--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
 
 /// Five hosts, of which the first `size` are in `--initial-cluster`.
 struct Site {
-    members: [Option<Member>; 5],
-    places: [Place; 5],
+    hosts: Cluster,
     size: usize,
     /// Flags for every start. `{}` stands for the member's data directory.
     flags: Vec<String>,
-    /// Flags for every client command.
-    login: Vec<&'static str>,
-    dir: tempfile::TempDir,
 }
 
 impl Site {
     fn new(size: usize) -> Site {
-        let dir = tempfile::tempdir().expect("a directory");
-        let places = ["m0", "m1", "m2", "m3", "m4"].map(|name| Place::new(name, dir.path()));
-        Site { members: Default::default(), places, size, flags: Vec::new(), login: Vec::new(), dir }
+        Site { hosts: named(&["m0", "m1", "m2", "m3", "m4"], &FLAGS), size, flags: Vec::new() }
     }
 
     /// Starts a cluster, and writes the key that [`Site::await_full_strength`] expects.
-    fn bootstrap(mut self) -> Site {
+    fn bootstrap(self) -> Site {
         self.start_all();
+        settle(&self.hosts[..self.size]);
         self.await_status(0, "is healthy");
-        self.ctl(0, &["put", "key", "kept"]);
+        self.hosts[0].ok(&["put", "key", "kept"]);
         self.await_full_strength();
         self
     }
 
-    fn start_all(&mut self) {
+    fn start_all(&self) {
         (0..self.size).for_each(|at| self.start(at, &[]));
     }
 
-    /// Starts or restarts a member.
-    fn start(&mut self, at: usize, more: &[&str]) {
-        self.members[at] = None;
-        let (place, list) = (&self.places[at], cluster(&self.places.each_ref()[..self.size]));
-        let own: Vec<_> = self.flags.iter().map(|flag| flag.replace("{}", &place.data.to_string_lossy())).collect();
+    /// Starts or restarts a member with the current list and flags.
+    fn start(&self, at: usize, more: &[&str]) {
+        let (member, list) = (&self.hosts[at], listing(&self.hosts[..self.size]));
+        let own: Vec<_> =
+            self.flags.iter().map(|flag| flag.replace("{}", &member.data_dir().to_string_lossy())).collect();
         let own: Vec<_> = own.iter().chain([&list]).map(String::as_str).collect();
-        self.members[at] = Some(place.start(&[&FLAGS[..], &own, more].concat()));
-    }
-
-    /// Kills a member and deletes its data.
-    fn wipe(&mut self, at: usize) {
-        self.members[at] = None;
-        std::fs::remove_dir_all(&self.places[at].data).expect("the data directory exists");
+        member.start_with(&[&own, more].concat());
     }
 
     fn endpoints(&self) -> String {
-        self.places[..self.size].iter().map(|place| &*place.client).collect::<Vec<_>>().join(",")
-    }
-
-    fn member(&self, at: usize) -> &Member {
-        self.members[at].as_ref().expect("the member runs")
-    }
-
-    /// Repeats a command until it succeeds.
-    #[track_caller]
-    fn ctl(&self, at: usize, arguments: &[&str]) -> String {
-        until(&self.places[at].client, &[&self.login, arguments].concat(), |_| true)
+        self.hosts.endpoints()[..self.size].join(",")
     }
 
     /// Returns the ID of the member at a host, according to the member at `asked`.
     fn id(&self, asked: usize, at: usize) -> String {
-        let list = self.ctl(asked, &["member", "list"]);
-        let line = list.lines().find(|line| line.contains(&self.places[at].peer)).expect("it is a member");
-        line.split(',').next().expect("an ID").to_owned()
+        id_of(&self.hosts[asked], &self.hosts[at])
     }
 
     /// Waits until `cetera status` prints `text`, and returns its exit code.
     #[track_caller]
     fn await_status(&self, at: usize, text: &str) -> Option<i32> {
         eventually(text, || {
-            let arguments = ["status", "--wait=400ms", "--endpoints", &self.places[at].client];
+            let arguments = ["status", "--wait=400ms", "--endpoints", self.hosts[at].address()];
             let output = Command::new(CETERA).args(arguments).output().expect("the binary runs");
             if String::from_utf8_lossy(&output.stdout).contains(text) { Ok(output.status.code()) } else { Err(output) }
         })
@@ -105,29 +85,29 @@ impl Site {
     /// Waits until exactly the listed hosts are ready voters that have the data.
     #[track_caller]
     fn await_full_strength(&self) {
-        for place in &self.places[..self.size] {
-            await_page(place, "/readyz", "200 OK");
+        for member in &self.hosts[..self.size] {
+            await_page(member, "/readyz", "200 OK");
         }
         assert_eq!(self.await_status(0, "is healthy"), Some(0));
-        assert_eq!(self.ctl(0, &["member", "list"]).lines().count(), self.size);
+        settle(&self.hosts[..self.size]);
+        assert_eq!(self.hosts[0].ok(&["member", "list"]).lines().count(), self.size);
         for at in 0..self.size {
-            assert_eq!(self.ctl(at, &["get", "key", "--print-value-only"]).trim(), "kept");
+            assert_eq!(self.hosts[at].value("key"), "kept");
         }
     }
 
     /// Returns the data directories that a host has set aside.
     fn set_aside(&self, at: usize) -> Vec<PathBuf> {
-        let entries = std::fs::read_dir(&self.places[at].data).expect("the data directory exists").flatten();
+        let entries = std::fs::read_dir(self.hosts[at].data_dir()).expect("the data directory exists").flatten();
         entries.filter(|it| it.file_name().to_string_lossy().starts_with("removed-")).map(|it| it.path()).collect()
     }
 }
 
 /// Waits until the HTTP response for `path` contains `text`.
 #[track_caller]
-fn await_page(place: &Place, path: &str, text: &str) {
-    eventually(&format!("{text:?} at {path} of {}", place.name), || {
-        let (mut stream, mut response) =
-            (TcpStream::connect(place.client.trim_start_matches("http://"))?, String::new());
+fn await_page(member: &Member, path: &str, text: &str) {
+    eventually(&format!("{text:?} at {path} of {}", member.name()), || {
+        let (mut stream, mut response) = (TcpStream::connect(member.address())?, String::new());
         stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
         stream.read_to_string(&mut response)?;
         if response.contains(text) { Ok(()) } else { Err(std::io::Error::other(response)) }

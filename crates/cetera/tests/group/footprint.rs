@@ -2,15 +2,13 @@
 
 use std::fs;
 
-use super::cluster;
-use super::member::{Place, ctl};
+use crate::ctl::Ctl as _;
+use crate::group::sole;
 
 #[test]
 fn a_new_member_has_no_worker_threads_or_huge_pages() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::new("one", dir.path());
-    let member = place.start(&[&cluster(&[&place])]);
-    member.await_serving();
+    let member = sole("one");
+    member.start().await_ready();
     let process = format!("/proc/{}", member.pid());
     let workers = || {
         let threads = fs::read_dir(format!("{process}/task")).expect("the member runs");
@@ -19,7 +17,7 @@ fn a_new_member_has_no_worker_threads_or_huge_pages() {
     };
     assert_eq!(workers(), "");
     for _ in 0..2 {
-        ctl(&place.client, &["endpoint", "hashkv"]).expect("a hash");
+        member.ctl(&["endpoint", "hashkv"]).expect("a hash");
     }
     assert_eq!(workers(), "cetera-hashes\n");
     let memory = fs::read_to_string(format!("{process}/smaps_rollup")).expect("the member runs");

@@ -7,16 +7,18 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use cetera_testbed::Member;
+use cetera_testbed::wait::until;
 
-use super::cluster;
-use super::member::{Member, Place, ctl, until};
+use crate::ctl::Ctl as _;
+use crate::group::{enable_faults, set_faults, sole};
 
 /// A connection to the JSON gateway.
 struct Connection(BufReader<TcpStream>);
 
 impl Connection {
-    fn open(place: &Place) -> Connection {
-        let stream = TcpStream::connect(place.client.trim_start_matches("http://")).expect("a connection");
+    fn open(member: &Member) -> Connection {
+        let stream = TcpStream::connect(member.address()).expect("a connection");
         stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a timeout");
         Connection(BufReader::new(stream))
     }
@@ -55,17 +57,15 @@ fn sleeps(member: &Member) -> BTreeMap<String, u64> {
 #[test]
 fn a_write_wakes_only_the_threads_that_watch_its_key() {
     const PUTS: u64 = 300;
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::new("one", dir.path());
-    let member = place.start(&[&cluster(&[&place]), "--threads=256"]);
-    member.await_serving();
+    let member = sole("one");
+    member.start_with(&["--threads=256"]).await_ready();
     let watch = |number| {
-        let (mut connection, key) = (Connection::open(&place), BASE64_STANDARD.encode(format!("watched/{number}")));
+        let (mut connection, key) = (Connection::open(&member), BASE64_STANDARD.encode(format!("watched/{number}")));
         connection.post("/v3/watch", &format!(r#"{{"create_request":{{"key":"{key}"}}}}"#));
         connection.receive("created");
         connection
     };
-    let (watches, mut writer) = ((0..100).map(watch).collect::<Vec<_>>(), Connection::open(&place));
+    let (watches, mut writer) = ((0..100).map(watch).collect::<Vec<_>>(), Connection::open(&member));
 
     let (before, began) = (sleeps(&member), Instant::now());
     assert!((10..30).contains(&before.len()), "{before:?}");
@@ -84,36 +84,31 @@ fn a_write_wakes_only_the_threads_that_watch_its_key() {
 #[test]
 fn a_member_whose_log_failed_on_a_full_disk_serves_reads_and_then_resumes() {
     for fault in ["write_error", "sync_error"] {
-        let dir = tempfile::tempdir().expect("a directory");
-        let place = Place { binary: env!("CARGO_BIN_EXE_cetera-faults").into(), ..Place::new("one", dir.path()) };
-        let faults = dir.path().join("faults");
-        let member =
-            place.start_with(&[&cluster(&[&place])], &[("CETERA_TEST_FAULTS", faults.to_str().expect("text"))]);
-        member.await_serving();
-        ctl(&place.client, &["put", "before", "kept"]).expect("a put");
+        let mut member = sole("one");
+        enable_faults(&mut member);
+        member.start().await_ready();
+        member.ok(&["put", "before", "kept"]);
 
         // The member reads its faults in the background. A put that still succeeds could leave records unwritten, after
         // which the member exits instead, so these requests change no key.
-        cetera_testbed::wait::until("the record to be written", || {
-            let segments = fs::read_dir(place.data.join("member/log")).expect("a revision log");
+        until("the record to be written", || {
+            let segments = fs::read_dir(member.data_dir().join("member/log")).expect("a revision log");
             let mut contents = segments.filter_map(|segment| fs::read(segment.ok()?.path()).ok());
             contents.any(|bytes| bytes.windows(4).take(4_096).any(|bytes| bytes == b"kept"))
         });
-        fs::write(&faults, format!("{fault} {}\n", rustix::io::Errno::NOSPC.raw_os_error())).expect("a file");
-        cetera_testbed::wait::until("a write to fail", || ctl(&place.client, &["del", "missing"]).is_err());
+        set_faults(&member, &format!("{fault} {}\n", rustix::io::Errno::NOSPC.raw_os_error()));
+        until("a write to fail", || member.ctl(&["del", "missing"]).is_err());
         member.await_log("this member restarts itself once there is free space");
-        until(&place.client, &["get", "before", "--consistency=s"], |printed| printed.contains("kept"));
+        member.await_output(&["get", "before", "--consistency=s"], |printed| printed.contains("kept"));
         // A restart would not help yet, so nothing asks for one.
-        let page =
-            |path| cetera_testbed::calls::http_get(place.client.trim_start_matches("http://"), path).expect("a page");
-        cetera_testbed::wait::until("the status to name the cause", || {
-            page("/cetera/status").contains("Free some space")
-        });
+        let page = |path| member.http_get(path).expect("a page");
+        until("the status to name the cause", || page("/cetera/status").contains("Free some space"));
         assert!(!page("/cetera/status").contains("electing"));
         assert_eq!(page("/livez"), "ok\n");
 
-        fs::write(&faults, format!("{fault} 0\n")).expect("a file");
-        until(&place.client, &["put", "after", "value"], |_| true);
-        assert_eq!(ctl(&place.client, &["get", "before", "--print-value-only"]).expect("a read"), "kept\n");
+        set_faults(&member, &format!("{fault} 0\n"));
+        until("the restart", || member.log().matches("ready to serve client requests").count() > 1);
+        member.await_ready().ok(&["put", "after", "value"]);
+        assert_eq!(member.ctl(&["get", "before", "--print-value-only"]).expect("a read"), "kept\n");
     }
 }

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use cetera_testbed::calls::http_get;
 use cetera_testbed::etcd::etcd_program;
 use cetera_testbed::wait::eventually;
+use cetera_testbed::{Cluster, Member};
 
-use super::member::{Member, Place, ctl};
-use super::{cluster, three};
+use crate::ctl::Ctl as _;
+use crate::programs::CETERA;
 
 /// Series of etcd that Cetera has not, and why. A star stands for anything, and so does the end.
 const MISSING: &[(&str, &str)] = &[
@@ -53,10 +53,6 @@ const MORE: &[(&str, &str)] = &[
 
 /// What one series stands for: its labels without the values that differ from run to run.
 type Shapes = BTreeSet<String>;
-
-fn get(client: &str, page: &str) -> Option<String> {
-    http_get(client.strip_prefix("http://")?, page).ok()
-}
 
 /// Labels whose values are of one run, or one build.
 const OF_THIS_RUN: [&str; 8] =
@@ -106,9 +102,8 @@ fn shapes(text: &str) -> Shapes {
 }
 
 /// Some calls of most kinds, to one endpoint.
-fn traffic(place: &Place) {
-    let call =
-        |arguments: &[&str]| ctl(&place.client, arguments).unwrap_or_else(|error| panic!("{arguments:?}: {error}"));
+fn traffic(member: &Member) {
+    let call = |arguments: &[&str]| member.ctl(arguments).unwrap_or_else(|error| panic!("{arguments:?}: {error}"));
     let lease = |ttl: &str| call(&["lease", "grant", ttl]).split(' ').nth(1).expect("an id").to_owned();
     call(&["put", "a", "1"]);
     call(&["put", "b", "1"]);
@@ -118,43 +113,43 @@ fn traffic(place: &Place) {
     call(&["put", "c", "1", "--lease", &kept]);
     call(&["lease", "keep-alive", "--once", &kept]);
     call(&["lease", "revoke", &kept]);
-    ctl(&place.client, &["put", "c", "1", "--lease", "7777"]).expect_err("there is no such lease");
+    member.ctl(&["put", "c", "1", "--lease", "7777"]).expect_err("there is no such lease");
     call(&["alarm", "list"]);
     call(&["compact", "3"]);
     for page in ["/health", "/livez", "/readyz"] {
-        get(&place.client, page).expect(page);
+        member.http_get(page).expect(page);
     }
 }
 
 /// One kind of server, in its three moments.
 fn moments(binary: &Path) -> [Vec<String>; 3] {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut alone = Place::new("alone", dir.path());
-    alone.binary = binary.into();
-    let member = alone.start(&[&cluster(&[&alone])]);
-    member.await_serving();
-    let first = when(&[&alone], "etcd_cluster_version", 1);
-    traffic(&alone);
-    let later = when(&[&alone], "etcd_server_apply_duration_seconds_count{op=\"Compaction\"", 1);
-    drop(member);
-    let mut places = three(&dir);
-    places.iter_mut().for_each(|place| place.binary = binary.into());
-    let all = cluster(&places.each_ref());
-    let members: Vec<Member> = places.iter().map(|place| place.start(&[&all])).collect();
-    members.iter().for_each(Member::await_serving);
-    traffic(&places[0]);
-    let among = when(&places.each_ref(), "etcd_network_peer_round_trip_time_seconds_count", 2);
+    const READY: &str = "ready to serve client requests";
+    let alone = Cluster::named(binary, ["alone"], &[]);
+    // The requests of `settle` would add series.
+    alone[0].start().await_log(READY);
+    let first = when(&alone, "etcd_cluster_version", 1);
+    traffic(&alone[0]);
+    let later = when(&alone, "etcd_server_apply_duration_seconds_count{op=\"Compaction\"", 1);
+    alone.kill_all();
+    let cluster = Cluster::new(binary, 3, &[]);
+    cluster.start_all().iter().for_each(|member| _ = member.await_log(READY));
+    traffic(&cluster[0]);
+    let among = when(&cluster, "etcd_network_peer_round_trip_time_seconds_count", 2);
     [first, later, among]
 }
 
 /// Returns the metrics of each member, once they have `count` series with this name.
-fn when(places: &[&Place], series: &str, count: usize) -> Vec<String> {
-    let wait = |place: &&Place| {
+fn when(cluster: &Cluster, series: &str, count: usize) -> Vec<String> {
+    let wait = |member: &Member| {
         eventually(series, || {
-            get(&place.client, "/metrics").filter(|text| text.matches(series).count() >= count).ok_or(place.name)
+            member
+                .http_get("/metrics")
+                .ok()
+                .filter(|text| text.matches(series).count() >= count)
+                .ok_or_else(|| member.name().to_owned())
         })
     };
-    places.iter().map(wait).collect()
+    cluster.iter().map(wait).collect()
 }
 
 const MOMENTS: [&str; 3] = ["alone, from the start", "alone, after some calls", "among three, after the same calls"];
@@ -210,7 +205,7 @@ fn metric_series_match_etcd() {
         record(&etcd_program("etcd"));
     }
     let (mut wrong, mut met) = (Vec::new(), BTreeSet::new());
-    let ours = moments(super::member::CETERA.as_ref());
+    let ours = moments(CETERA.as_ref());
     for ((moment, theirs), ours) in MOMENTS.iter().zip(recorded()).zip(ours.iter().map(|texts| union(texts))) {
         for (what, shapes, reasons) in
             [("not there", theirs.difference(&ours), MISSING), ("not etcd's", ours.difference(&theirs), MORE)]

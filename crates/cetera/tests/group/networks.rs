@@ -3,32 +3,31 @@
 use std::process::Command;
 
 use cetera_bench::sites::network::Network;
-use cetera_testbed::wait::eventually;
+use cetera_testbed::Cluster;
+use cetera_testbed::wait::{eventually, retry};
 
-use crate::group::member::{CETERA, Member, Place, ctl, until};
+use crate::ctl::Ctl as _;
 use crate::group::three;
+use crate::programs::CETERA;
 
 /// Three members, of which the first leads.
 struct Sites {
-    members: Vec<Member>,
-    places: [Place; 3],
+    cluster: Cluster,
     network: Network,
-    _dir: tempfile::TempDir,
 }
 
 impl Sites {
     fn start() -> Sites {
-        let dir = tempfile::tempdir().expect("a directory");
-        let places = three(&dir);
-        let targets = places.iter().map(|place| place.peer.trim_start_matches("http://").to_owned());
+        let mut cluster = three(&[]);
+        let targets = cluster.iter().map(|member| member.launch.place.peer.clone());
         let network = Network::start(targets.collect()).expect("free ports");
-        let pairs = places.iter().zip(&network.addresses).map(|(place, it)| format!("{}=http://{it}", place.name));
-        let list = format!("--initial-cluster={}", pairs.collect::<Vec<_>>().join(","));
-        let start = |at: usize| {
-            let advertised = format!("--initial-advertise-peer-urls=http://{}", network.addresses[at]);
-            places[at].start(&[&list, &advertised, &format!("--leader-priority=-{at}")])
-        };
-        let sites = Sites { members: (0..3).map(start).collect(), places, network, _dir: dir };
+        for (at, member) in cluster.iter_mut().enumerate() {
+            member.launch.place.advertised = network.addresses[at].to_string();
+            member.launch.flags.push(format!("--leader-priority=-{at}"));
+        }
+        cluster.update_initial_cluster();
+        cluster.start_all().settle();
+        let sites = Sites { cluster, network };
         sites.await_status(0, "and one is the leader");
         sites.await_status(0, "  three and two: ");
         sites
@@ -37,18 +36,21 @@ impl Sites {
     #[track_caller]
     fn await_status(&self, at: usize, text: &str) {
         eventually(text, || {
-            let output = Command::new(CETERA).args(["status", "--endpoints", &self.places[at].client]).output();
+            let output = Command::new(CETERA).args(["status", "--endpoints", self.cluster[at].address()]).output();
             let printed = String::from_utf8_lossy(&output.expect("the binary runs").stdout).into_owned();
             if printed.contains(text) { Ok(()) } else { Err(printed) }
         });
     }
 
     fn put(&self, at: usize, value: &str) {
-        until(&self.places[at].client, &["--command-timeout=2s", "put", "key", value], |_| true);
+        // A faulty link may lose the request.
+        retry(&["deadline exceeded", "request timed out"], || {
+            self.cluster[at].ctl(&["--command-timeout=2s", "put", "key", value])
+        });
     }
 
     fn term(&self) -> Option<u64> {
-        let response = until(&self.places[1].client, &["get", "key", "-w=json"], |_| true);
+        let response = self.cluster[1].ok(&["get", "key", "-w=json"]);
         serde_json::from_str::<serde_json::Value>(&response).expect("JSON")["header"]["raft_term"].as_u64()
     }
 }
@@ -56,7 +58,7 @@ impl Sites {
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn resets_cause_no_election_but_an_exit_behind_a_proxy_does() {
-    let mut sites = Sites::start();
+    let sites = Sites::start();
     let term = sites.term();
     for _ in 0..5 {
         sites.network.change(0, &[1, 2], |link| link.resets += 1);
@@ -64,7 +66,7 @@ fn resets_cause_no_election_but_an_exit_behind_a_proxy_does() {
         sites.await_status(0, "is healthy");
     }
     assert_eq!(sites.term(), term);
-    sites.members.remove(0);
+    sites.cluster[0].kill();
     sites.await_status(1, "and two is the leader");
 }
 
@@ -73,9 +75,9 @@ fn resets_cause_no_election_but_an_exit_behind_a_proxy_does() {
 fn writes_resume_if_the_leaders_path_drops_large_packets() {
     let sites = Sites::start();
     sites.network.change(0, &[1, 2], |link| link.bytes_max = Some(1_400));
-    ctl(&sites.places[0].client, &["put", "key", &"x".repeat(4 << 10)]).expect_err("the entry reaches no follower");
+    sites.cluster[0].ctl(&["put", "key", &"x".repeat(4 << 10)]).expect_err("the entry reaches no follower");
     sites.put(1, &"y".repeat(4 << 10));
-    sites.members[0].await_log("heartbeats reach a quorum, but its log entries do not");
+    sites.cluster[0].await_log("heartbeats reach a quorum, but its log entries do not");
     sites.await_status(2, "The link between one and two carries heartbeats, but no log entries");
     sites.network.change(0, &[1, 2], |link| (link.bytes_max, link.resets) = (None, link.resets + 1));
     sites.await_status(0, "is healthy");
@@ -87,8 +89,8 @@ fn no_member_looks_healthy_if_every_path_drops_large_packets() {
     let sites = Sites::start();
     (0..2).for_each(|at| sites.network.change(at, &[at + 1, 2], |link| link.bytes_max = Some(1_400)));
     for at in 0..2 {
-        sites.await_status(at, &format!("and {} is the leader", sites.places[at].name));
-        ctl(&sites.places[at].client, &["--command-timeout=1s", "put", "key", &"x".repeat(4 << 10)]).expect_err("lost");
+        sites.await_status(at, &format!("and {} is the leader", sites.cluster[at].name()));
+        sites.cluster[at].ctl(&["--command-timeout=1s", "put", "key", &"x".repeat(4 << 10)]).expect_err("lost");
     }
     sites.await_status(2, "is not available: log entries do not get through");
 }
@@ -98,7 +100,7 @@ fn no_member_looks_healthy_if_every_path_drops_large_packets() {
 fn the_member_that_reaches_both_others_leads_despite_its_priority() {
     let sites = Sites::start();
     sites.network.change(0, &[1], |link| link.bytes_max = Some(0));
-    sites.members[0].await_log("another member reaches more voting members");
+    sites.cluster[0].await_log("another member reaches more voting members");
     (0..3).for_each(|at| sites.put(at, "value"));
     sites.await_status(2, "and three is the leader");
     sites.await_status(2, "one and two are not connected");

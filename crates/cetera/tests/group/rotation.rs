@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use cetera_etcd::{Client, Error, Tls};
-use cetera_testbed::process::SIGTERM;
+use cetera_testbed::Member;
 use cetera_testbed::wait::TIMEOUT;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa, KeyIdMethod,
@@ -16,8 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::group::member::{Member, Place};
-use crate::group::{cluster, three};
+use crate::group::three;
 
 /// Requests that are answered between two steps at least.
 const REQUESTS: u64 = 100;
@@ -140,8 +139,8 @@ async fn put(client: &Client) -> Result<(), Error> {
 }
 
 /// The clients. They read their files for each connection.
-fn start(places: &[Place], files: &Files, load: &Arc<Load>) -> JoinSet<()> {
-    let endpoints: Vec<String> = places.iter().map(|place| place.client.clone()).collect();
+fn start(cluster: &[Member], files: &Files, load: &Arc<Load>) -> JoinSet<()> {
+    let endpoints: Vec<String> = cluster.iter().map(|member| member.launch.address()).collect();
     let tls = Tls::new().ca_file(files.path("ca.pem")).identity_files(files.path("cert.pem"), files.path("key.pem"));
     let mut clients = JoinSet::new();
     for number in 0..STEADY + FRESH {
@@ -171,23 +170,23 @@ fn start(places: &[Place], files: &Files, load: &Arc<Load>) -> JoinSet<()> {
 }
 
 /// Waits until a client with these files is answered by every member, or refused by every one.
-async fn until_all(places: &[Place], answer: bool, authority: &Authority, identity: &(String, String)) {
+async fn until_all(cluster: &[Member], answer: bool, authority: &Authority, identity: &(String, String)) {
     let tls = Tls::new().ca_pem(authority.pem()).identity_pem(&identity.0, &identity.1);
     let until = Instant::now() + TIMEOUT;
-    for place in places {
+    for member in cluster {
         loop {
-            let asked = put(&client(&[&place.client], tls.clone()).expect("good files")).await;
+            let asked = put(&client(&[&member.launch.address()], tls.clone()).expect("good files")).await;
             if asked.is_ok() == answer {
                 break;
             }
-            assert!(Instant::now() < until, "{} still says {asked:?}", place.name);
+            assert!(Instant::now() < until, "{} still says {asked:?}", member.name());
         }
     }
 }
 
 /// Both generations are trusted, then all certificates are replaced, then the old authority goes, and with it a certificate of
 /// the new one that was stolen.
-async fn renew(places: &[Place], members: &[Files], clients: &Files, load: &Load, old: &Authority) {
+async fn renew(cluster: &[Member], members: &[Files], clients: &Files, load: &Load, old: &Authority) {
     const STOLEN: u64 = 200;
     let new = authority("new");
     let stolen = signed(&new, STOLEN);
@@ -195,14 +194,14 @@ async fn renew(places: &[Place], members: &[Files], clients: &Files, load: &Load
 
     let both = format!("{}{}", old.pem(), new.pem());
     members.iter().chain([clients]).for_each(|files| files.replace("ca.pem", &both));
-    until_all(places, true, old, &stolen).await;
+    until_all(cluster, true, old, &stolen).await;
     load.some_more().await;
 
     members.iter().zip(101..).for_each(|(files, serial)| files.show(&signed(&new, serial)));
     let replacing = load.identity.write().await;
     clients.show(&signed(&new, 101 + members.len() as u64));
     drop(replacing);
-    until_all(places, true, &new, &stolen).await;
+    until_all(cluster, true, &new, &stolen).await;
     load.some_more().await;
 
     let list = revoked(&new, (1..=members.len() as u64 + 1).chain([STOLEN]));
@@ -211,7 +210,7 @@ async fn renew(places: &[Place], members: &[Files], clients: &Files, load: &Load
         files.replace("ca.pem", &new.pem());
     }
     clients.replace("ca.pem", &new.pem());
-    until_all(places, false, &new, &stolen).await;
+    until_all(cluster, false, &new, &stolen).await;
     load.some_more().await;
 }
 
@@ -219,11 +218,7 @@ async fn renew(places: &[Place], members: &[Files], clients: &Files, load: &Load
 #[ignore = "slow: run ./scripts/test --all"]
 fn no_request_fails_while_certificates_are_renewed() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut places = three(&dir);
-    for place in &mut places {
-        place.client = place.client.replace("http:", "https:");
-        place.peer = place.peer.replace("http:", "https:");
-    }
+    let mut cluster = three(&[]);
     let old = authority("old");
     let make = |(name, serial): (&str, u64)| {
         let files = Files::new(dir.path(), name);
@@ -232,21 +227,19 @@ fn no_request_fails_while_certificates_are_renewed() {
         files.show(&signed(&old, serial));
         files
     };
-    let files: Vec<Files> = places.iter().map(|place| place.name).zip(1..).map(make).collect();
+    let files: Vec<Files> = cluster.iter().map(Member::name).zip(1..).map(make).collect();
     let clients = make(("clients", files.len() as u64 + 1));
-    let all = cluster(&places.each_ref());
-    let start_one = |(place, files): (&Place, &Files)| {
-        let flags = files.flags();
-        place.start(&flags.iter().map(String::as_str).chain([&*all]).collect::<Vec<&str>>())
-    };
-    let mut members: Vec<Member> = places.iter().zip(&files).map(start_one).collect();
-    members.iter().for_each(Member::await_serving);
+    for (member, files) in cluster.iter_mut().zip(&files) {
+        (member.launch.is_secure, member.launch.has_peer_tls) = (true, true);
+        member.launch.flags = files.flags();
+    }
+    cluster.start_all().settle();
 
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
     runtime.block_on(async {
         let load = Arc::new(Load::default());
-        let tasks = start(&places, &clients, &load);
-        renew(&places, &files, &clients, &load, &old).await;
+        let tasks = start(&cluster, &clients, &load);
+        renew(&cluster, &files, &clients, &load, &old).await;
         load.ends.store(true, Ordering::Relaxed);
         tasks.join_all().await;
         let failed = load.failed.lock().expect("whole");
@@ -254,10 +247,8 @@ fn no_request_fails_while_certificates_are_renewed() {
     });
 
     // The members' own connections stood all the time. New ones are made with what is there now.
-    for (number, place) in places.iter().enumerate() {
-        members[number].signal(SIGTERM);
-        members.remove(number).await_exit();
-        members.insert(number, start_one((place, &files[number])));
-        members[number].await_serving();
+    for member in cluster.iter() {
+        member.stop();
+        member.start().await_ready();
     }
 }

@@ -3,27 +3,23 @@
 use std::time::Duration;
 
 use cetera_formats::parse_duration;
-use cetera_testbed::calls::http_get;
+use cetera_testbed::Member;
 use cetera_testbed::wait::eventually;
 use serde_json::Value;
 
-use super::cluster;
-use super::member::{Place, ctl};
+use crate::ctl::Ctl as _;
+use crate::group::{enable_faults, set_faults, sole};
 
 #[test]
 fn a_slow_request_names_its_client_its_keys_and_the_disk() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut place = Place::new("one", dir.path());
-    place.binary = env!("CARGO_BIN_EXE_cetera-faults").into();
-    let faults = dir.path().join("faults");
-    std::fs::write(&faults, "sync_delay_us 0\n").expect("written");
-    let faults_path = faults.to_str().expect("text");
-    let member = place.start_with(&[&cluster(&[&place])], &[("CETERA_TEST_FAULTS", faults_path)]);
-    member.await_serving();
-    std::fs::write(&faults, "sync_delay_us 400000\n").expect("written");
+    let mut member = sole("one");
+    enable_faults(&mut member);
+    // A readiness probe could be logged as the first slow request.
+    member.start().await_log("ready to serve client requests");
+    set_faults(&member, "sync_delay_us 400000\n");
     // The first may be before the server looks at the file.
     for _ in 0..3 {
-        ctl(&place.client, &["put", "a key", "never told"]).expect("done");
+        member.ok(&["put", "a key", "never told"]);
     }
     let line = |text: &str| serde_json::from_str::<Value>(&member.await_log(text)).expect("JSON");
     // On a busy machine, an earlier request may have been slow for another reason.
@@ -44,26 +40,26 @@ fn a_slow_request_names_its_client_its_keys_and_the_disk() {
     assert_eq!((&trace["operation"], &trace["detail"]), (&"Put".into(), &"{put:<key:\"a key\" >}".into()), "{trace}");
     assert_eq!(line("request stats")["response type"], "/etcdserverpb.KV/Put");
     assert!(!member.log().contains("never told"));
-    let seconds = longest_pause(&place, "sync", "disk");
+    let seconds = longest_pause(&member, "sync", "disk");
     assert!(seconds >= Some(0.4), "{seconds:?}");
 }
 
 #[test]
 fn a_stall_of_an_idle_member_is_reported_as_a_lack_of_cpu() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::new("one", dir.path());
-    let mut member = place.start_with(&[&cluster(&[&place])], &[]);
-    member.await_serving();
-    ctl(&place.client, &["get", "key"]).expect("the read succeeds");
+    let member = sole("one");
+    member.start().await_ready();
+    member.ctl(&["get", "key"]).expect("the read succeeds");
     member.pause();
     // The stall must outlast an idle tick.
     std::thread::sleep(Duration::from_secs(2));
     member.resume();
-    cetera_testbed::wait::until("the stall is reported", || longest_pause(&place, "frontend_queue", "cpu") > Some(0.9));
+    cetera_testbed::wait::until("the stall is reported", || {
+        longest_pause(&member, "frontend_queue", "cpu") > Some(0.9)
+    });
 }
 
-fn longest_pause(place: &Place, stage: &str, cause: &str) -> Option<f64> {
-    let metrics = http_get(place.client.trim_start_matches("http://"), "/metrics").expect("a response");
+fn longest_pause(member: &Member, stage: &str, cause: &str) -> Option<f64> {
+    let metrics = member.http_get("/metrics").expect("a response");
     let series = format!("cetera_longest_pause_seconds{{cause=\"{cause}\",stage=\"{stage}\"}} ");
     metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok())
 }

@@ -2,8 +2,10 @@
 
 use std::time::Instant;
 
-use crate::group::member::{ctl, until};
-use crate::group::{cluster, three};
+use cetera_testbed::wait::retry;
+
+use crate::ctl::{Ctl as _, ctl};
+use crate::group::{sole, three};
 
 const FULL: &str = "database space exceeded";
 const QUOTA: &str = "--quota-backend-bytes=1000000";
@@ -32,59 +34,52 @@ fn make_room(endpoint: &str, keys: usize) {
 
 #[test]
 fn writes_resume_automatically_once_space_is_freed() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let places = three(&dir);
-    let all = cluster(&places.each_ref());
-    let members = places.each_ref().map(|place| place.start(&[&all, QUOTA]));
-    members.iter().for_each(|member| member.await_serving());
-    let keys = fill(&places[0].client);
-    until(&places[1].client, &["alarm", "list"], |printed| printed.contains("NOSPACE"));
-    for place in &places {
-        let error = ctl(&place.client, &["put", "small", "value"]).expect_err("the alarm is everybody's");
+    let cluster = three(&[QUOTA]);
+    cluster.start_all().settle();
+    let keys = fill(cluster[0].address());
+    cluster[1].await_output(&["alarm", "list"], |printed| printed.contains("NOSPACE"));
+    for member in cluster.iter() {
+        let error = member.ctl(&["put", "small", "value"]).expect_err("the alarm is everybody's");
         assert!(error.contains(FULL), "{error}");
     }
-    make_room(&places[0].client, keys);
+    make_room(cluster[0].address(), keys);
     let began = Instant::now();
-    for place in &places {
-        until(&place.client, &["put", "small", "value"], |_| true);
+    for member in cluster.iter() {
+        retry(&[FULL], || member.ctl(&["put", "small", "value"]));
     }
     println!("written again after {:?}", began.elapsed());
-    assert_eq!(ctl(&places[2].client, &["alarm", "list"]), Ok(String::new()));
+    assert_eq!(cluster[2].ctl(&["alarm", "list"]), Ok(String::new()));
 }
 
 /// etcd's ritual. Another member, which need not wait, tells how long is long enough.
 #[test]
 fn the_nospace_alarm_must_be_disarmed_if_automatic_clearing_is_off() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let [waits, clears, _] = three(&dir);
-    let members = [(&waits, "false"), (&clears, "true")]
-        .map(|(place, value)| place.start(&[&cluster(&[place]), QUOTA, &format!("--nospace-alarm-clears={value}")]));
-    members.iter().for_each(|member| member.await_serving());
-    for place in [&waits, &clears] {
-        let keys = fill(&place.client);
-        make_room(&place.client, keys);
+    let [waits, clears] = ["one", "two"].map(sole);
+    for (member, value) in [(&waits, false), (&clears, true)] {
+        member.start_with(&[QUOTA, &format!("--nospace-alarm-clears={value}")]).await_ready();
     }
-    until(&clears.client, &["put", "small", "value"], |_| true);
-    let error = ctl(&waits.client, &["put", "small", "value"]).expect_err("nobody disarmed it");
+    for member in [&waits, &clears] {
+        let keys = fill(member.address());
+        make_room(member.address(), keys);
+    }
+    retry(&[FULL], || clears.ctl(&["put", "small", "value"]));
+    let error = waits.ctl(&["put", "small", "value"]).expect_err("nobody disarmed it");
     assert!(error.contains(FULL), "{error}");
-    let disarmed = ctl(&waits.client, &["alarm", "disarm"]).expect("served");
+    let disarmed = waits.ok(&["alarm", "disarm"]);
     assert!(disarmed.contains("alarm:NOSPACE"), "{disarmed}");
-    ctl(&waits.client, &["put", "small", "value"]).expect("there is room");
+    waits.ctl(&["put", "small", "value"]).expect("there is room");
 }
 
 #[test]
 fn members_log_when_a_compaction_finishes_and_when_their_hashes_match() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let places = three(&dir);
-    let all = cluster(&places.each_ref());
-    let members = places.each_ref().map(|place| place.start(&[&all]));
-    members.iter().for_each(|member| member.await_serving());
+    let cluster = three(&[]);
+    cluster.start_all().settle();
     for value in ["old", "new"] {
-        until(&places[0].client, &["put", "key", value], |_| true);
+        cluster[0].ok(&["put", "key", value]);
     }
-    assert!(!members.iter().any(|member| member.log().contains(r#""compact-revision""#)));
-    ctl(&places[0].client, &["compact", "3"]).expect("compact");
-    for member in &members {
+    assert!(!cluster.iter().any(|member| member.log().contains(r#""compact-revision""#)));
+    cluster[0].ctl(&["compact", "3"]).expect("compact");
+    for member in cluster.iter() {
         member.await_log(r#""msg":"finished scheduled compaction","compact-revision":3}"#);
         member.await_log(r#""msg":"finished compaction hash check","compact-revision":3}"#);
     }

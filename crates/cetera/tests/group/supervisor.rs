@@ -7,8 +7,8 @@ use std::time::Instant;
 use cetera_testbed::process::{SIGTERM, SIGUSR1, notify_socket};
 use cetera_testbed::wait::TIMEOUT;
 
-use crate::group::member::{Place, ctl};
-use crate::group::{cluster, three};
+use crate::ctl::Ctl as _;
+use crate::group::{named, sole};
 
 /// Returns the messages that arrive until one contains `wanted`.
 fn receive_until(manager: &UnixDatagram, wanted: &str) -> String {
@@ -25,24 +25,24 @@ fn receive_until(manager: &UnixDatagram, wanted: &str) -> String {
 #[test]
 fn a_member_extends_its_startup_until_it_has_a_quorum() {
     let dir = tempfile::tempdir().expect("a directory");
-    let [one, two, _] = &three(&dir);
+    let mut cluster = named(&["one", "two"], &["--heartbeat-interval=50", "--election-timeout=500"]);
     let path = dir.path().join("notify");
     let manager = notify_socket(&path);
-    let flags = [&*cluster(&[one, two]), "--heartbeat-interval=50", "--election-timeout=500"];
-    let environment = [("NOTIFY_SOCKET", path.to_str().expect("UTF-8")), ("WATCHDOG_USEC", "2000000")];
-    let first = one.start_with(&flags, &environment);
+    cluster[0].launch.set_env("NOTIFY_SOCKET", path.display());
+    cluster[0].launch.set_env("WATCHDOG_USEC", 2_000_000);
+    let first = cluster[0].start();
     let alone = receive_until(&manager, "STATUS=Waiting for a quorum\n");
     assert!(alone.contains("EXTEND_TIMEOUT_USEC=") && !alone.contains("READY=1"), "{alone}");
     first.signal(SIGUSR1);
 
-    let second = two.start(&flags);
+    let second = cluster[1].start();
     receive_until(&manager, "READY=1\n");
     receive_until(&manager, "STATUS=Serving client requests\n");
     for line in ["successfully notified init daemon", "elected leader", "peer became active", "serving peer traffic"] {
         first.await_log(line);
     }
 
-    drop(second);
+    second.kill();
     receive_until(&manager, "STATUS=Waiting for a quorum\n");
     let without_quorum = receive_until(&manager, "WATCHDOG=1\n");
     assert!(!without_quorum.contains("EXTEND_TIMEOUT_USEC"), "{without_quorum}");
@@ -54,14 +54,11 @@ fn a_member_extends_its_startup_until_it_has_a_quorum() {
 #[test]
 fn a_changed_peer_scheme_is_reported() {
     const WARNING: &str = "does not match --listen-peer-urls";
-    let dir = tempfile::tempdir().expect("a directory");
-    let place = Place::new("one", dir.path());
-    let member = place.start(&[&cluster(&[&place])]);
-    member.await_serving();
+    let mut member = sole("one");
+    member.start().await_ready();
     assert!(!member.log().contains(WARNING));
-    ctl(&place.client, &["put", "key", "value"]).expect("a write");
-    drop(member);
-    let secure = Place { peer: place.peer.replace("http:", "https:"), ..place };
-    let line = secure.start(&["--peer-auto-tls"]).await_log(WARNING);
+    member.ctl(&["put", "key", "value"]).expect("a write");
+    member.launch.has_peer_tls = true;
+    let line = member.start_with(&["--peer-auto-tls"]).await_log(WARNING);
     assert!(line.contains("member update"), "{line}");
 }

@@ -6,21 +6,20 @@ use std::net::TcpStream;
 use cetera_proto::authpb::Permission;
 use cetera_proto::etcdserverpb::{self as pb, request_op::Request};
 use cetera_rng::Rng;
-use cetera_testbed::process::Place;
+use cetera_testbed::cluster::ELECTION;
+use cetera_testbed::wait::{eventually, retry, until};
+use cetera_testbed::{Client, Cluster, Member};
 
-use crate::migration::fixture::{
-    Client, Cluster, Implementation, Member, cetera, etcd_minor, etcdutl, eventually, until,
-};
+use crate::ctl::Ctl as _;
+use crate::programs::{Implementation, cetera, etcd_minor};
 
 /// Starts an etcd member that leads, and a Cetera member that joins it.
 fn mixed(flags: &[&str]) -> Cluster {
     let flags = [&["--bcrypt-cost=4", "--strict-reconfig-check=false"], flags].concat();
     let mut cluster = Cluster::start(Implementation::Etcd, 1, &flags);
     let joiner = cluster.add(true);
-    cluster.members[joiner].start(Implementation::Cetera);
-    cluster.members[joiner].await_ready();
+    cluster[joiner].start_as(Implementation::Cetera).await_ready();
     cluster.promote(joiner);
-    eventually("the promotion to be applied", || cluster.members[joiner].client().get("ready"));
     cluster
 }
 
@@ -38,9 +37,9 @@ fn enable_auth(client: &Client) {
 
 /// Logs in on the first member, and returns a client with that token for each member.
 fn clients(cluster: &Cluster, first: usize, user: &str) -> [Client; 2] {
-    let token = cluster.members[first].client().login(user, user).expect("a login").token;
+    let token = cluster[first].client().login(user, user).expect("a login").token;
     [0, 1].map(|at| {
-        let mut client = cluster.members[at].client();
+        let mut client = cluster[at].client();
         // A linearizable read applies the login, which etcd does not wait for. It needs no valid user to do so.
         drop(client.get("ready"));
         client.token.clone_from(&token);
@@ -67,7 +66,7 @@ fn put_and_read(key: &str, read: pb::RangeRequest) -> pb::TxnRequest {
 fn rewritten_requests_have_the_same_effect_on_etcd() {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
     let cluster = mixed(&[]);
-    let both = [0, 1].map(|at| cluster.members[at].client());
+    let both = [0, 1].map(|at| cluster[at].client());
     let read = pb::RangeRequest { key: "a".into(), revision: -2, ..Default::default() };
     both[1].call::<()>("KV/Txn", &put_and_read("a", read)).expect("the latest revision is readable");
     assert_eq!(both[0].get("a").expect("a read").as_deref(), Some(""));
@@ -86,7 +85,7 @@ fn rewritten_requests_have_the_same_effect_on_etcd() {
 #[ignore = "needs etcd"]
 fn only_peers_get_the_hash_of_a_compaction_at_zero() {
     let cluster = mixed(&[]);
-    let client = cluster.members[1].client();
+    let client = cluster[1].client();
     client.put("a", "1").expect("a write");
     client.call::<()>("KV/Compact", &pb::CompactionRequest { revision: 0, physical: true }).expect("a compaction");
     let peer_hash = |member: &Member| {
@@ -97,7 +96,7 @@ fn only_peers_get_the_hash_of_a_compaction_at_zero() {
         let json: serde_json::Value = serde_json::from_str(response.rsplit("\r\n").next()?).ok()?;
         json["hash_revision"].is_null().then(|| [json["hash"].clone(), json["compact_revision"].clone()])
     };
-    let [etcd, cetera] = [0, 1].map(|at| eventually("the recorded hash", || peer_hash(&cluster.members[at]).ok_or(())));
+    let [etcd, cetera] = [0, 1].map(|at| eventually("the recorded hash", || peer_hash(&cluster[at]).ok_or(())));
     assert_eq!(etcd, cetera);
     let latest: pb::HashKvResponse = client.call("Maintenance/HashKV", &()).expect("a hash");
     assert_eq!((latest.hash_revision, latest.compact_revision), (2, 0));
@@ -108,7 +107,7 @@ fn only_peers_get_the_hash_of_a_compaction_at_zero() {
 #[ignore = "needs etcd"]
 fn random_permissions_and_inverted_ranges() {
     let cluster = mixed(&[]);
-    enable_auth(&cluster.members[1].client());
+    enable_auth(&cluster[1].client());
     let (root, alice) = (clients(&cluster, 0, "root"), clients(&cluster, 1, "alice"));
     let mut rng = Rng::new(1);
     let mut below = |bound: u64| (rng.next_u64() % bound) as u8;
@@ -158,7 +157,7 @@ fn signed_tokens_and_unusual_requests() {
     std::fs::write(&secret, "a secret that both members share").expect("the secret");
     let jwt = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.path().display());
     let cluster = mixed(&[&jwt, "--auto-compaction-mode=periodic", "--auto-compaction-retention=1s"]);
-    enable_auth(&cluster.members[0].client());
+    enable_auth(&cluster[0].client());
     for (issuer, key) in [(0, "a"), (1, "b")] {
         for client in clients(&cluster, issuer, "root") {
             client.put(key, "v").expect("the token is valid on both members");
@@ -187,7 +186,8 @@ fn signed_tokens_and_unusual_requests() {
     // Cetera revokes the lease with its own header.
     let target_id = cetera.status().expect("a status").header.expect("a header").member_id;
     etcd.call::<()>("Maintenance/MoveLeader", &pb::MoveLeaderRequest { target_id }).expect("a transfer");
-    eventually("a leased key", || {
+    // The lease has the minimum TTL, so it may expire before the put.
+    retry(&[ELECTION, &["lease not found"]].concat(), || {
         let lease = etcd.call::<pb::LeaseGrantResponse>("Lease/LeaseGrant", &())?;
         cetera.call::<()>("KV/Put", &pb::PutRequest { key: "leased".into(), lease: lease.id, ..Default::default() })
     });
@@ -204,26 +204,17 @@ fn the_cluster_version_is_held_and_etcd_restores_a_snapshot() {
     let held = format!("\"etcdcluster\":\"3.{}.0\"", etcd_minor());
     let has_version = |member: &Member, version: &str| member.http_get("/version").is_ok_and(|it| it.contains(version));
     until("etcd to decide its version", || has_version(member, &held));
-    member.restart(Implementation::Cetera);
+    member.restart_as(Implementation::Cetera);
     member.client().put("k", "v").expect("a write");
-    let (snapshot, dir) = (cluster.dir.path().join("snapshot.db"), cluster.dir.path().join("restored"));
+    let snapshot = cluster.dir.path().join("snapshot.db");
     std::fs::write(&snapshot, member.client().snapshot().expect("a snapshot")).expect("a file");
-    let mut restored = Member::new(&dir, Place::alone().expect("free ports"), &[]);
-    let (name, url) = (restored.name().to_owned(), restored.peer_url());
-    let flags = [
-        format!("--data-dir={}", restored.launch.data_dir.display()),
-        format!("--name={name}"),
-        format!("--initial-cluster={name}={url}"),
-        format!("--initial-advertise-peer-urls={url}"),
-    ];
-    let command = ["snapshot", "restore", snapshot.to_str().expect("a path")];
-    etcdutl(&[&command[..], &flags.each_ref().map(String::as_str)].concat()).expect("a restore");
-    restored.start(Implementation::Etcd);
-    restored.await_ready();
+    let restored = Member::alone(Implementation::Etcd, "m", &[]);
+    restored.restore(&mut Implementation::Etcd.restore(snapshot));
+    restored.start().await_ready();
     assert_eq!(restored.client().get("k").expect("a read").as_deref(), Some("v"));
     assert!(has_version(member, &held));
     let endpoints = format!("--endpoints={}", member.launch.place.client);
-    eventually("finalization", || cetera(&["migrate", "finalize", &endpoints]));
+    cetera(&["migrate", "finalize", &endpoints]).expect("finalization");
     until("the version to rise", || has_version(member, "\"etcdcluster\":\"3.7.0\""));
 }
 
@@ -232,17 +223,17 @@ fn the_cluster_version_is_held_and_etcd_restores_a_snapshot() {
 #[ignore = "needs etcd"]
 fn a_changed_learner_limit_does_not_change_what_etcd_proposed() {
     let mut cluster = mixed(&["--max-learners=2"]);
-    let etcd = cluster.members[0].client();
+    let etcd = cluster[0].client();
     for port in 1..=3 {
         let add = pb::MemberAddRequest { peer_urls: vec![format!("http://127.0.0.1:{port}")], is_learner: true };
         assert_eq!(etcd.call::<pb::MemberAddResponse>("Cluster/MemberAdd", &add).is_ok(), port < 3);
     }
     let learners = |member: &Member| member.ctl(&["member", "list"]).expect("the members").matches(", true").count();
-    assert_eq!(learners(&cluster.members[1]), 2);
+    assert_eq!(learners(&cluster[1]), 2);
     for limit in [1, 3] {
         let member = &mut cluster.members[1];
         member.launch.flags.push(format!("--max-learners={limit}"));
-        member.restart(Implementation::Cetera);
+        member.restart_as(Implementation::Cetera);
         assert_eq!(learners(member), 2);
     }
 }

@@ -2,10 +2,12 @@
 
 use std::process::{Command, Stdio};
 
+use cetera_testbed::{Cluster, Member};
 use serde_json::{Value, json};
 
-use crate::migration::fixture::Implementation::{Cetera, Etcd};
-use crate::migration::fixture::{Cluster, Member, etcd_minor};
+use crate::ctl::Ctl as _;
+use crate::programs::Implementation::{Cetera, Etcd};
+use crate::programs::etcd_minor;
 
 const FAST: [&str; 2] = ["--heartbeat-interval=20", "--election-timeout=200"];
 
@@ -38,7 +40,7 @@ fn column(members: &Value, name: &str) -> Value {
 }
 
 fn enable_auth(cluster: &mut Cluster) {
-    let member = &cluster.members[0];
+    let member = &cluster[0];
     for line in ["user add root:pw", "user grant-role root root", "user add guest:pw", "put a b", "auth enable"] {
         member.ctl(&line.split(' ').collect::<Vec<_>>()).unwrap();
     }
@@ -47,16 +49,16 @@ fn enable_auth(cluster: &mut Cluster) {
 
 #[test]
 fn a_cluster_that_never_ran_etcd_has_nothing_to_migrate() {
-    let mut cluster = Cluster::start(Cetera, 1, &FAST);
-    let member = &cluster.members[0];
+    let cluster = Cluster::start(Cetera, 1, &FAST);
+    let member = &cluster[0];
     let report = succeed(member, &["check", member.launch.data_dir.to_str().unwrap()]);
     assert_eq!((&report["procedure"], &report["directory"]["contents"]), (&json!("none"), &json!("cetera")));
     assert_eq!(succeed(member, &["status", "--wait"])["finalized"], true);
     assert_eq!(succeed(member, &["finalize"])["changed"], false);
 
     // With a directory, only endpoints on the command line have to respond.
-    cluster.members[0].kill();
-    let member = &cluster.members[0];
+    cluster[0].kill();
+    let member = &cluster[0];
     let check = ["check", "--dial-timeout=200ms", "--command-timeout=200ms", member.launch.data_dir.to_str().unwrap()];
     assert!(codes(&succeed(member, &check), "unchecked").contains(&"no-endpoint"));
     let endpoints = format!("--endpoints={}", member.launch.address());
@@ -69,7 +71,7 @@ fn check_reports_what_it_can_about_an_etcd_cluster() {
     let mut cluster = Cluster::start(Etcd, 3, &["--bcrypt-cost=4"]);
     enable_auth(&mut cluster);
     let leader = cluster.leader();
-    let member = &cluster.members[leader];
+    let member = &cluster[leader];
     let dir = member.launch.data_dir.to_str().unwrap().to_owned();
     succeed(member, &["status", "--wait", "--user=root:pw"]);
     let report = succeed(member, &["check", "--user=root:pw", "--data-dir", &dir]);
@@ -86,12 +88,12 @@ fn check_reports_what_it_can_about_an_etcd_cluster() {
     assert_eq!(codes(&migrate(member, &["check"]), "blocker"), ["permission"]);
 
     let stopped = (leader + 1) % 3;
-    cluster.members[stopped].kill();
-    let report = migrate(&cluster.members[leader], &["check", "--user=root:pw", "--dial-timeout=4s"]);
+    cluster[stopped].kill();
+    let report = migrate(&cluster[leader], &["check", "--user=root:pw", "--dial-timeout=4s"]);
     assert_eq!(codes(&report, "blocker"), ["unreachable"]);
     assert_eq!(report["cluster"]["members"][stopped]["reachable"], false);
     assert_eq!(report["cluster"]["tolerates_one_down"], false);
-    let report = migrate(&cluster.members[leader], &["status", "--user=root:pw", "--wait", "--timeout=100ms"]);
+    let report = migrate(&cluster[leader], &["status", "--user=root:pw", "--wait", "--timeout=100ms"]);
     assert_eq!(codes(&report, "blocker").last(), Some(&"timeout"));
 }
 
@@ -100,26 +102,26 @@ fn check_reports_what_it_can_about_an_etcd_cluster() {
 fn status_leads_through_a_rolling_migration_and_finalize_ends_it() {
     assert!(etcd_minor() > 5, "this test needs etcd 3.6 or newer, because 3.5 cannot share a cluster with Cetera");
     let mut cluster = Cluster::start(Etcd, 3, &[]);
-    cluster.members[0].client().put("a", "b").unwrap();
-    let mut report = succeed(&cluster.members[0], &["status", "--wait"]);
+    cluster[0].client().put("a", "b").unwrap();
+    let mut report = succeed(&cluster[0], &["status", "--wait"]);
     assert_eq!(report["phase"], "not_started");
     for remaining in (1..=3).rev() {
-        let at = cluster.members.iter().position(|member| report["next_member"] == member.name()).unwrap();
+        let at = cluster.iter().position(|member| report["next_member"] == member.name()).unwrap();
         if remaining == 1 {
-            let refusal = migrate(&cluster.members[at], &["finalize"]);
-            assert_eq!(refusal["findings"][0]["subjects"], json!([cluster.members[at].name()]));
+            let refusal = migrate(&cluster[at], &["finalize"]);
+            assert_eq!(refusal["findings"][0]["subjects"], json!([cluster[at].name()]));
         }
-        cluster.members[at].stop();
-        cluster.members[at].start(Cetera);
-        report = succeed(&cluster.members[0], &["status", "--wait", "--timeout=60s"]);
+        cluster[at].stop();
+        cluster[at].start_as(Cetera);
+        report = succeed(&cluster[0], &["status", "--wait", "--timeout=60s"]);
         assert_eq!(
             (&report["phase"], &report["members"][at]["implementation"]),
             (&json!("migrating"), &json!("cetera"))
         );
         assert_eq!(column(&report["members"], "hash"), json!(["agrees", "agrees", "agrees"]));
     }
-    assert_eq!(succeed(&cluster.members[0], &["finalize"])["changed"], true);
-    assert_eq!(succeed(&cluster.members[0], &["status", "--wait"])["finalized"], true);
+    assert_eq!(succeed(&cluster[0], &["finalize"])["changed"], true);
+    assert_eq!(succeed(&cluster[0], &["status", "--wait"])["finalized"], true);
 }
 
 #[test]
@@ -130,8 +132,7 @@ fn compression_starts_only_after_the_migration_is_finalized() {
     member.client().put("a", "b").unwrap();
     member.stop();
     member.launch.flags.push("--compression=on".to_owned());
-    member.start(Cetera);
-    member.await_ready();
+    member.start_as(Cetera).await_ready();
     assert_eq!(succeed(member, &["status", "--wait"])["finalized"], false);
     assert!(member.http_get("/cetera/status").unwrap().contains("compression once the migration is finalized"));
     assert_eq!(succeed(member, &["finalize"])["changed"], true);

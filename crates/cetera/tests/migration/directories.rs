@@ -15,8 +15,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::Member;
+use cetera_testbed::wait::eventually;
 
-use crate::migration::fixture::{Implementation, Member, etcd_minor, eventually};
+use crate::programs::{Implementation, etcd_minor};
 use scenario::Run;
 use state::State;
 
@@ -63,7 +65,7 @@ fn check(mut run: Run) -> Vec<&'static str> {
     }
     let actual = recover(&mut run, Implementation::Cetera);
     for ((expected, actual), &voter) in expected.iter().zip(&actual).zip(&run.voters) {
-        state::assert_same(run.cluster.members[voter].name(), &expected.text, &actual.text);
+        state::assert_same(run.cluster[voter].name(), &expected.text, &actual.text);
     }
     for member in run.members() {
         files::assert_backed_up(&original.join(member.name()), &files::root(member));
@@ -83,28 +85,33 @@ fn recover(run: &mut Run, implementation: Implementation) -> Vec<State> {
             if implementation == Implementation::Cetera {
                 members[index].launch.flags.push("--nospace-alarm-clears=false".to_owned());
             }
-            members[index].start(implementation);
+            members[index].start_as(implementation);
         }
-        group.iter().for_each(|&index| members[index].await_ready());
+        group.iter().for_each(|&index| _ = members[index].await_ready());
     }
     // Only one lease can expire. Revoking it has the same effect whether or not it has expired already.
     let revoke = pb::LeaseRevokeRequest { id: requests::SHORT_LEASE };
-    run.cluster.on_leader("the short lease to end", |client| match client.call("Lease/LeaseRevoke", &revoke) {
+    run.cluster.despite_elections(|client| match client.call("Lease/LeaseRevoke", &revoke) {
         Err(status) if matches!(status.code, "NotFound" | "DataLoss") => Ok(()),
         outcome => outcome,
     });
-    let states: Vec<State> = run.voters.iter().map(|&index| State::read(&run.cluster.members[index])).collect();
+    let states: Vec<State> = run.voters.iter().map(|&index| State::read(&run.cluster[index])).collect();
     states.iter().for_each(|state| run.workload.assert_acknowledged(state, implementation));
     if implementation == Implementation::Cetera {
         assert_hashes_agree(&run.members().collect::<Vec<_>>());
     }
-    run.cluster.members.iter_mut().for_each(Member::kill);
+    run.cluster.kill_all();
     states
+}
+
+/// Returns `/cetera/state` of a Cetera member.
+fn summary(member: &Member) -> serde_json::Value {
+    serde_json::from_str(&member.http_get("/cetera/state").unwrap()).unwrap()
 }
 
 fn assert_hashes_agree(members: &[&Member]) {
     let states = eventually("equal applied indexes", || {
-        let states: Vec<_> = members.iter().map(|member| member.state()).collect();
+        let states: Vec<_> = members.iter().copied().map(summary).collect();
         let is_equal = |field| states.iter().all(|state| state[field] == states[0][field]);
         if is_equal("applied_index") && is_equal("finished_compaction") { Ok(states) } else { Err(states) }
     });

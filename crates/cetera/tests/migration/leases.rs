@@ -3,9 +3,10 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::wait::until;
+use cetera_testbed::{Client, Cluster};
 
-use crate::migration::fixture::Implementation::{Cetera, Etcd};
-use crate::migration::fixture::{Client, Cluster, until};
+use crate::programs::Implementation::{Cetera, Etcd};
 
 const FLAGS: &[&str] = &["--strict-reconfig-check=false", "--heartbeat-interval=50", "--election-timeout=500"];
 /// Leases 1 to `LIVE` are kept alive, each by its own client.
@@ -43,9 +44,9 @@ impl Drop for Stop<'_> {
 fn live_leases_survive_and_idle_ones_expire_under_either_leader() {
     let mut cluster = Cluster::start(Etcd, 1, FLAGS);
     let ours = cluster.add(true);
-    cluster.members[ours].start(Cetera);
+    cluster[ours].start_as(Cetera);
     cluster.promote(ours);
-    let clients = [0, ours].map(|at| cluster.members[at].client());
+    let clients = [0, ours].map(|at| cluster[at].client());
     let (stopped, renewals) = (AtomicBool::new(false), AtomicUsize::new(0));
     std::thread::scope(|scope| {
         let _stop = Stop(&stopped);

@@ -3,8 +3,11 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
-use crate::migration::fixture::Implementation::{Cetera, Etcd};
-use crate::migration::fixture::{Cluster, Member, eventually};
+use cetera_testbed::cluster::ELECTION;
+use cetera_testbed::wait::{eventually, retry};
+use cetera_testbed::{Cluster, Member};
+
+use crate::programs::Implementation::{Cetera, Etcd};
 
 /// Forwards one complete request per connection, and streams only the response.
 fn forward(mut client: TcpStream, backend: &str, rejects_upgrades: bool) -> io::Result<()> {
@@ -32,8 +35,8 @@ fn forward(mut client: TcpStream, backend: &str, rejects_upgrades: bool) -> io::
 
 /// Prepares three members. The first one's proxy rejects upgrade requests, and the others drop the header.
 fn behind_proxies() -> Cluster {
-    let mut cluster = Cluster::new(3, &["--heartbeat-interval=50", "--election-timeout=500"]);
-    for (index, member) in cluster.members.iter_mut().enumerate() {
+    let mut cluster = Cluster::new(Cetera, 3, &["--heartbeat-interval=50", "--election-timeout=500"]);
+    for (index, member) in cluster.iter_mut().enumerate() {
         let (listener, backend) = (TcpListener::bind("127.0.0.1:0").unwrap(), member.launch.place.peer.clone());
         member.launch.place.advertised = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || {
@@ -43,13 +46,12 @@ fn behind_proxies() -> Cluster {
             }
         });
     }
-    let list: Vec<_> = cluster.members.iter().map(|it| format!("{}={}", it.name(), it.peer_url())).collect();
-    cluster.members.iter_mut().for_each(|member| member.launch.place.cluster = list.join(","));
+    cluster.update_initial_cluster();
     cluster
 }
 
 fn put(member: &Member, key: &str, value: &str) {
-    eventually("a write", || member.connect()?.put(key, value));
+    retry(ELECTION, || member.connect()?.put(key, value));
 }
 
 #[test]
@@ -58,26 +60,26 @@ fn a_cluster_forms_and_transfers_a_snapshot() {
     for member in &mut cluster.members {
         let limits = [("CATCH_UP_ENTRIES", "1"), ("CHECKPOINT_BYTES", "100000"), ("WAL_SEGMENT_BYTES", "262144")];
         member.launch.env.extend(limits.map(|(name, value)| (format!("CETERA_TEST_{name}"), value.to_owned())));
-        member.start(Cetera);
+        member.start_as(Cetera);
     }
-    cluster.members.iter_mut().for_each(Member::await_ready);
+    cluster.settle();
     let stopped = cluster.leader();
-    cluster.members[stopped].kill();
+    cluster[stopped].kill();
+    cluster.settle();
     // Each value spans several chunks of a tunnel.
     let value = "v".repeat(600_000);
     for n in 0..8 {
-        put(&cluster.members[(stopped + 1 + n % 2) % 3], &format!("key{n}"), &value);
+        put(&cluster[(stopped + 1 + n % 2) % 3], &format!("key{n}"), &value);
     }
     // The restarted members no longer have the entries in memory.
     for other in [1, 2] {
-        cluster.members[(stopped + other) % 3].restart(Cetera);
+        cluster[(stopped + other) % 3].restart_as(Cetera);
     }
-    cluster.members[stopped].start(Cetera);
-    cluster.members[stopped].await_log("received database snapshot");
+    cluster[stopped].start_as(Cetera).await_log("received database snapshot");
     eventually("the sender's confirmation", || {
-        cluster.members.iter().any(|member| member.log().contains("sent database snapshot")).then_some(()).ok_or(())
+        cluster.iter().any(|member| member.log().contains("sent database snapshot")).then_some(()).ok_or(())
     });
-    assert!(eventually("a read", || cluster.members[stopped].connect()?.get("key7")) == Some(value));
+    assert!(cluster[stopped].await_ready().client().get("key7").unwrap() == Some(value));
 }
 
 #[test]
@@ -85,14 +87,15 @@ fn tunnels_are_compressed_in_both_directions() {
     let mut cluster = behind_proxies();
     for member in &mut cluster.members {
         member.launch.flags.push("--compression=on".to_owned());
-        member.start(Cetera);
+        member.start_as(Cetera);
     }
-    cluster.members.iter_mut().for_each(|member| _ = member.await_log("started compression"));
+    cluster.iter_mut().for_each(|member| _ = member.await_log("started compression"));
+    cluster.settle();
     for writer in &cluster.members {
         let value = format!("{:600}", writer.name()).repeat(1_000);
         put(writer, "key", &value);
         for reader in &cluster.members {
-            assert!(eventually("a read", || reader.connect()?.get("key")).as_ref() == Some(&value));
+            assert!(reader.await_ready().client().get("key").unwrap().as_ref() == Some(&value));
         }
         let metrics = writer.http_get("/metrics").unwrap();
         let ratio = metrics.lines().find_map(|line| line.strip_prefix("cetera_compression_ratio{part=\"peers\"} "));
@@ -104,10 +107,11 @@ fn tunnels_are_compressed_in_both_directions() {
 #[ignore = "needs REAL_ETCD"]
 fn every_member_serves_after_every_swap() {
     let mut cluster = behind_proxies();
-    cluster.members.iter_mut().for_each(|member| member.start(Etcd));
-    cluster.members.iter_mut().for_each(Member::await_ready);
+    cluster.iter_mut().for_each(|member| _ = member.start_as(Etcd));
+    cluster.settle();
     for swapped in 0..3 {
-        cluster.members[swapped].restart(Cetera);
-        cluster.members.iter().for_each(|member| put(member, "key", "value"));
+        cluster[swapped].restart_as(Cetera);
+        cluster.settle();
+        cluster.iter().for_each(|member| put(member, "key", "value"));
     }
 }

@@ -1,10 +1,11 @@
 //! Tests that `cetera migrate status` names the quota that etcd needs for the data.
 
 use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::{Cluster, Member};
 use serde_json::Value;
 
-use crate::migration::fixture::Implementation::{Cetera, Etcd};
-use crate::migration::fixture::{Cluster, Member, cetera};
+use crate::programs::Implementation::{Cetera, Etcd};
+use crate::programs::cetera;
 
 const FLAGS: [&str; 2] = ["--quota-backend-bytes=4194304", "--strict-reconfig-check=false"];
 
@@ -36,7 +37,7 @@ fn finding(member: &Member) -> Option<(String, String)> {
 #[test]
 fn the_quota_covers_the_size_of_a_snapshot() {
     let cluster = Cluster::start(Cetera, 1, &FLAGS);
-    let member = &cluster.members[0];
+    let member = &cluster[0];
     assert_eq!(finding(member), None);
     fill(member, 2_100);
     let (severity, flag) = finding(member).unwrap();
@@ -51,17 +52,16 @@ fn the_quota_covers_the_size_of_a_snapshot() {
 fn an_etcd_learner_with_that_quota_has_room() {
     for value_bytes in [2_100, 1_250] {
         let mut cluster = Cluster::start(Etcd, 1, &FLAGS);
-        cluster.members[0].restart(Cetera);
-        fill(&cluster.members[0], value_bytes);
-        let (severity, flag) = finding(&cluster.members[0]).unwrap();
+        cluster[0].restart_as(Cetera);
+        fill(&cluster[0], value_bytes);
+        let (severity, flag) = finding(&cluster[0]).unwrap();
         assert_eq!(severity, "warning");
         cluster.flags.push(flag);
         let learner = cluster.add(true);
-        cluster.members[learner].start(Etcd);
-        cluster.members[learner].await_ready();
+        cluster[learner].start_as(Etcd).await_ready();
         cluster.promote(learner);
-        cluster.members[learner].client().put("key", "value").unwrap();
-        let status = cluster.members[learner].client().status().unwrap();
+        cluster[learner].client().put("key", "value").unwrap();
+        let status = cluster[learner].client().status().unwrap();
         assert!(status.errors.is_empty() && status.db_size < status.db_size_quota, "{status:?}");
     }
 }

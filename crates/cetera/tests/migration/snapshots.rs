@@ -1,9 +1,11 @@
 //! Sends Raft snapshots between real etcd members and Cetera members.
 
 use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::wait::eventually;
+use cetera_testbed::{Client, Cluster, Member};
 
-use crate::migration::fixture::Implementation::{Cetera, Etcd};
-use crate::migration::fixture::{Client, Cluster, Member, eventually};
+use crate::ctl::Ctl as _;
+use crate::programs::Implementation::{Cetera, Etcd};
 
 const FLAGS: &[&str] = &[
     "--snapshot-count=10",
@@ -20,7 +22,7 @@ const LEASE: i64 = 77;
 fn fill(cluster: &mut Cluster) {
     let stranger = cluster.add(true);
     cluster.remove(stranger);
-    let client = cluster.members[0].client();
+    let client = cluster[0].client();
     client.call::<()>("Lease/LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 600 }).unwrap();
     let attached = pb::PutRequest { key: "leased".into(), lease: LEASE, ..Default::default() };
     client.call::<()>("KV/Put", &attached).unwrap();
@@ -30,10 +32,10 @@ fn fill(cluster: &mut Cluster) {
         .unwrap();
     for arguments in [&["user", "add", "root:secret"][..], &["user", "grant-role", "root", "root"], &["auth", "enable"]]
     {
-        cluster.members[0].etcdctl(arguments).unwrap();
+        cluster[0].etcdctl(arguments).unwrap();
     }
     cluster.set_user("root", "secret");
-    write(&cluster.members[0].client());
+    write(&cluster[0].client());
 }
 
 /// Writes more entries than either implementation retains, and compacts half of them.
@@ -73,52 +75,48 @@ fn snapshots_flow_in_both_directions() {
     // From etcd to an empty Cetera member, which restarts on the result.
     let ours = cluster.add(true);
     let env = [("CETERA_TEST_CHECKPOINT_BYTES", "65536"), ("CETERA_TEST_CATCH_UP_ENTRIES", "2")];
-    cluster.members[ours].launch.env.extend(env.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    cluster.members[ours].start(Cetera);
-    cluster.members[0].await_log("sent database snapshot");
-    cluster.members[ours].await_ready();
-    assert_eq!(count(&cluster.members[ours], "converted database snapshot"), 1);
-    cluster.members[ours].kill();
+    cluster[ours].launch.env.extend(env.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    cluster[ours].start_as(Cetera);
+    cluster[0].await_log("sent database snapshot");
+    cluster[ours].await_ready();
+    assert_eq!(count(&cluster[ours], "converted database snapshot"), 1);
+    cluster[ours].kill();
 
     // From etcd to a Cetera member that has data. Unless it restarts, a leader retains its log for 30 seconds after a
     // snapshot.
-    write(&cluster.members[0].client());
-    cluster.members[0].restart(Etcd);
-    cluster.members[ours].start(Cetera);
-    cluster.members[ours].await_log("converted database snapshot");
+    write(&cluster[0].client());
+    cluster[0].restart_as(Etcd);
+    cluster[ours].start_as(Cetera).await_log("converted database snapshot");
     cluster.promote(ours);
-    await_same(&cluster.members[0], &cluster.members[ours]);
+    await_same(&cluster[0], &cluster[ours]);
 
     // From Cetera to an empty etcd member.
     cluster.move_leader(ours);
     let doomed = cluster.add(true);
     cluster.flags.push("--feature-gates=InitialCorruptCheck=true".to_owned());
     let theirs = cluster.add(true);
-    cluster.members[theirs].launch.env.push(("ETCD_VERIFY".to_owned(), "all".to_owned()));
-    cluster.members[theirs].start(Etcd);
-    cluster.members[theirs].await_log("applied snapshot");
+    cluster[theirs].launch.env.push(("ETCD_VERIFY".to_owned(), "all".to_owned()));
+    cluster[theirs].start_as(Etcd).await_log("applied snapshot");
     // These changes panic etcd 3.6 if its v2 store lacks the members.
     cluster.promote(theirs);
     cluster.remove(doomed);
-    await_same(&cluster.members[ours], &cluster.members[theirs]);
+    await_same(&cluster[ours], &cluster[theirs]);
 
     // From Cetera to an etcd member that has data, which is then killed and replays its log.
-    cluster.members[theirs].kill();
-    cluster.members[ours].restart(Cetera);
+    cluster[theirs].kill();
+    cluster[ours].restart_as(Cetera);
     cluster.move_leader(ours);
-    write(&cluster.members[ours].client());
-    cluster.members[theirs].start(Etcd);
-    cluster.members[theirs].await_log("applied snapshot");
-    await_same(&cluster.members[ours], &cluster.members[theirs]);
-    cluster.members[theirs].kill();
-    cluster.members[theirs].start(Etcd);
-    cluster.members[theirs].await_log("initial corruption checking passed");
-    await_same(&cluster.members[ours], &cluster.members[theirs]);
-    let listed = |at: usize| cluster.members[at].etcdctl(&["member", "list"]).unwrap();
+    write(&cluster[ours].client());
+    cluster[theirs].start_as(Etcd).await_log("applied snapshot");
+    await_same(&cluster[ours], &cluster[theirs]);
+    cluster[theirs].kill();
+    cluster[theirs].start_as(Etcd).await_log("initial corruption checking passed");
+    await_same(&cluster[ours], &cluster[theirs]);
+    let listed = |at: usize| cluster[at].etcdctl(&["member", "list"]).unwrap();
     assert_eq!(listed(theirs), listed(0));
 
     // Its directory converts like any other.
-    cluster.members[theirs].launch.flags.retain(|flag| !flag.starts_with("--feature-gates"));
-    cluster.members[theirs].restart(Cetera);
-    await_same(&cluster.members[0], &cluster.members[theirs]);
+    cluster[theirs].launch.flags.retain(|flag| !flag.starts_with("--feature-gates"));
+    cluster[theirs].restart_as(Cetera);
+    await_same(&cluster[0], &cluster[theirs]);
 }

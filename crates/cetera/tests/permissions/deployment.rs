@@ -1,6 +1,5 @@
 //! Runs a member with auth enabled, and proxies in front of it.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -8,6 +7,7 @@ use bytes::Bytes;
 use cetera_proto::authpb::{Permission, permission};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
+use cetera_testbed::Member;
 pub(crate) use cetera_testbed::process::free_address;
 use cetera_testbed::process::{Launch, Place, Server};
 use prost::Message;
@@ -62,7 +62,8 @@ pub(crate) struct Deployment {
     admin: Client,
     /// The member, followed by the proxies.
     pub(crate) processes: Vec<Server>,
-    dir: tempfile::TempDir,
+    /// Owns the directory of the data and the logs.
+    member: Member,
 }
 
 impl Deployment {
@@ -72,14 +73,13 @@ impl Deployment {
     }
 
     pub(crate) async fn start_with(place: Place, flags: &[String], adjust: impl FnOnce(&mut Launch)) -> Deployment {
-        let dir = tempfile::tempdir().expect("a scratch directory");
-        let mut launch = Launch::at(Path::new(CETERA), dir.path(), place.clone()).expect("a directory");
-        adjust(&mut launch);
-        let member = launch.with_flags(["--bcrypt-cost=4", "--unsafe-no-fsync"]).with_flags(flags).start();
-        let (processes, admin) =
-            (vec![member.expect("the member starts")], Client::new(&place.client, Security::Plaintext));
-        let mut this = Deployment { place, tokens: Tokens::default(), admin, processes, dir };
-        this.await_listener(&this.place.client.clone()).await;
+        let mut member = Member::alone(CETERA, &place.name, &["--bcrypt-cost=4", "--unsafe-no-fsync"]);
+        (member.launch.place, member.launch.log_level) = (place.clone(), "warn");
+        member.launch.flags.extend_from_slice(flags);
+        adjust(&mut member.launch);
+        member.start().try_ready(TIMEOUT).await.expect("the member serves");
+        let (processes, admin) = (Vec::from_iter(member.detach()), Client::new(&place.client, Security::Plaintext));
+        let mut this = Deployment { place, tokens: Tokens::default(), admin, processes, member };
         this.add_users().await;
         this.enable_auth().await;
         this.write_keys().await;
@@ -89,7 +89,7 @@ impl Deployment {
     /// Starts `gateway` or `grpc-proxy` in front of `endpoint` and returns its address.
     pub(crate) async fn proxy(&mut self, command: &str, endpoint: &str, flags: &[String]) -> String {
         let address = free_address();
-        let log = self.dir.path().join(format!("proxy-{}.log", self.processes.len()));
+        let log = self.member.launch.log.with_file_name(format!("proxy-{}.log", self.processes.len()));
         let mut proxy = Command::new(CETERA);
         proxy.args([command, "start", "--endpoints", endpoint, "--listen-addr", &address]).args(flags);
         self.processes.push(Server::spawn(&mut proxy, &log).expect("the proxy starts"));

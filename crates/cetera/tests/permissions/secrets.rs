@@ -8,7 +8,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use cetera_proto::etcdserverpb::AuthenticateRequest;
 use cetera_proto::services::MethodId;
-use cetera_testbed::process::{Launch, Place, Server};
+use cetera_testbed::Member;
+use cetera_testbed::process::{Place, Server};
 use cetera_testbed::wait::eventually;
 
 use crate::permissions::CETERA;
@@ -178,13 +179,18 @@ fn startup_errors_name_the_flag_and_the_fix() {
     }
 }
 
+fn tls_member() -> Member {
+    let mut member = Member::alone(CETERA, "m", &[]);
+    member.launch.is_secure = true;
+    member.launch.flags.extend(["--cert-file", "--key-file"].map(|flag| format!("{flag}={}", certificate("usual"))));
+    member
+}
+
 #[test]
 fn an_unknown_ca_error_names_the_flag_and_the_fix() {
     let dir = tempfile::tempdir().expect("a scratch directory");
-    let mut launch = Launch::new(CETERA.as_ref(), dir.path()).expect("free ports");
-    launch.is_secure = true;
-    launch.flags.extend(["--cert-file", "--key-file"].map(|flag| format!("{flag}={}", certificate("usual"))));
-    let _server = launch.start().expect("the server starts");
+    let member = tls_member();
+    let launch = &member.start().await_ready().launch;
     let mut command = Command::new(CETERA);
     command.args(["ctl", "get", "k", "--command-timeout=30s", "--cacert", &certificate("own.ca")]);
     let (failed, output) = run(command.arg(format!("--endpoints={}", launch.address())), dir.path());
@@ -196,7 +202,7 @@ fn an_unknown_ca_error_names_the_flag_and_the_fix() {
     );
     for (arguments, flag) in [
         (&["snapshot", "save", "file"][..], "--cacert"),
-        (&["watch", "k"], "--cacert"),
+        (&["watch", "k", "--dial-timeout=6s"], "--cacert"),
         (&["make-mirror", &url, &trusted], "--dest-cacert"),
     ] {
         let mut command = Command::new(CETERA);
@@ -216,11 +222,9 @@ fn certificates_and_keys_can_come_from_pipes() {
         shell.arg(command.get_program()).args(command.get_args());
         shell
     };
-    let mut launch = Launch::new(CETERA.as_ref(), dir.path()).expect("free ports");
-    launch.is_secure = true;
-    launch.flags.extend(["--cert-file", "--key-file"].map(|flag| format!("{flag}={}", certificate("usual"))));
-    launch.flags.push(format!("--trusted-ca-file={}", certificate("ca")));
-    let _server = launch.start().expect("the server starts");
+    let mut member = tls_member();
+    member.launch.flags.push(format!("--trusted-ca-file={}", certificate("ca")));
+    let launch = &member.start().await_ready().launch;
     let mut put = Command::new(CETERA);
     put.args(["ctl", "put", "k", "v", "--command-timeout=60s", &format!("--endpoints={}", launch.address())]);
     let jwt = "--auth-token=jwt,sign-method=ES512,priv-key=/dev/stdin,pub-key=/dev/stdin";

@@ -7,9 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use cetera_json_api::{Call, Route, route};
 use cetera_proto::services::{Kind, Method, MethodId, method};
+use cetera_testbed::Member;
 use cetera_testbed::calls::{Duplex, Metadata, Status, Transport as _};
 use cetera_testbed::grpc::GrpcTransport;
-use cetera_testbed::process::{Launch, Place, Server, free_address};
+use cetera_testbed::process::{Launch, Place, free_address};
 use cetera_tls::{Notice, Settings, Tls};
 use http_body_util::{BodyExt as _, Full};
 use hyper::Request;
@@ -21,10 +22,8 @@ use tokio::net::TcpStream;
 
 use crate::permissions::answer::Answer;
 
-/// How long a call, or the start of a server, may take.
+/// How long a call may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Pause between two looks at a server that starts.
-const POLL: Duration = Duration::from_millis(20);
 
 /// Certificates that the tests of TLS made. The common name of the usual one is `usual`.
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/certificates");
@@ -57,10 +56,9 @@ pub(crate) type Asked<M> = Result<M, Status>;
 pub(crate) struct Side {
     plain: GrpcTransport,
     secure: GrpcTransport,
-    address: String,
     secure_address: String,
     pages: Tls,
-    _server: Server,
+    member: Member,
 }
 
 impl Side {
@@ -83,19 +81,13 @@ impl Side {
         ];
         launch.flags.extend_from_slice(flags);
         launch.log_level = "error";
-        let mut server = launch.start().expect("the program runs");
-        let plain = loop {
-            assert!(server.ended().is_none(), "{} ended: {}", program.display(), launch.last_lines());
-            match GrpcTransport::connect(&launch.address()).await {
-                Ok(transport) if serves(&transport).await => break transport,
-                _ => assert!(server.started.elapsed() < TIMEOUT, "no answer: {}", launch.last_lines()),
-            }
-            tokio::time::sleep(POLL).await;
-        };
+        let member = Member::new(launch);
+        member.start().try_ready(TIMEOUT).await.expect("the member serves");
+        let plain = GrpcTransport::connect(member.address()).await.expect("it listens");
         let secure = tls(&["h2"]).connect("127.0.0.1", connect(&secure_address).await).await.expect("a handshake");
         let secure = GrpcTransport::over(secure, "https", &secure_address).await.expect("HTTP/2");
         let pages = tls(&["http/1.1"]);
-        Side { plain, secure, address: launch.address(), secure_address, pages, _server: server }
+        Side { plain, secure, secure_address, pages, member }
     }
 
     /// Makes a call. `path` is the gateway's, or for calls that it does not have gRPC's.
@@ -162,7 +154,7 @@ impl Side {
             let stream = self.pages.connect("127.0.0.1", connect(&self.secure_address).await).await;
             exchange(stream.expect("a handshake"), request, call).await
         } else {
-            exchange(connect(&self.address).await, request, call).await
+            exchange(connect(self.member.address()).await, request, call).await
         }
     }
 }
@@ -173,12 +165,6 @@ pub(crate) fn of_gateway(path: &str) -> Option<Call> {
         Some(Route::Call(call)) => Some(call),
         _ => None,
     }
-}
-
-/// Whether a member has a leader and knows its cluster's version.
-async fn serves(transport: &GrpcTransport) -> bool {
-    let any_key = Bytes::from_static(b"\x0a\x01k");
-    transport.unary("/etcdserverpb.KV/Range", Metadata::new(), any_key).await.is_ok()
 }
 
 async fn connect(address: &str) -> TcpStream {

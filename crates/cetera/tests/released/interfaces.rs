@@ -11,7 +11,8 @@ use cetera_testbed::calls::http_get;
 use cetera_testbed::process::Guarded;
 use cetera_testbed::wait::{TIMEOUT, eventually};
 
-use super::{CETERA, Member, unpack};
+use super::{CETERA, THREE, assert_says, prepare, start, unpack};
+use crate::ctl::Ctl as _;
 
 fn cetera<'a>(directory: &Path, words: impl IntoIterator<Item = &'a str>) -> Output {
     Command::new(CETERA).args(words).current_dir(directory).stdin(Stdio::null()).output().expect("the binary runs")
@@ -88,17 +89,18 @@ fn a_deployment_keeps_its_data_routes_metrics_and_output() {
         "--metrics=extensive",
         "--memory-limit=1GiB",
     ];
-    let members = [1, 2, 3].map(|n| Member::start_with(directory, &format!("m{n}"), &format!("127.0.77.{n}"), &flags));
-    let migrating = Member::start(directory, "migrating", "127.0.77.4");
+    let members = start(directory, THREE, &flags);
+    let second = prepare(directory, &["migrating"], 4, &[]);
+    let migrating = second[0].start().await_ready();
     let mut proxy = Command::new(CETERA);
     proxy.args(["grpc-proxy", "start", "--endpoints=127.0.77.1:24379", "--listen-addr=127.0.77.5:24379"]);
     let _proxy = Guarded(proxy.current_dir(directory).stdin(Stdio::null()).spawn().expect("the binary runs"));
-    members[0].assert_says(include_str!("c906508c/answers.txt"));
-    migrating.until(&["get", "during"], "the migration");
-    migrating.until(&["import", &format!("{work}/export.jsonl")], "");
-    assert_eq!(migrating.ctl(&["get", "app/1"]), "app/1\nround 2\n");
-    members[0].until(&["lease", "grant", "60"], "granted");
-    members[0].until(&["put", "app/1", "after the upgrade"], "OK");
+    assert_says(&members[0], include_str!("c906508c/answers.txt"));
+    assert!(migrating.ok(&["get", "during"]).contains("the migration"));
+    migrating.ok(&["import", &format!("{work}/export.jsonl")]);
+    assert_eq!(migrating.ok(&["get", "app/1"]), "app/1\nround 2\n");
+    members[0].ok(&["lease", "grant", "60"]);
+    members[0].ok(&["put", "app/1", "after the upgrade"]);
 
     assert_routes();
     assert_metrics();

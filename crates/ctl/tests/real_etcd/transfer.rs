@@ -2,7 +2,7 @@
 
 use super::{certificates, ok, run, secure_etcd};
 use cetera_etcd::Client;
-use cetera_testbed::etcd::Etcd;
+use cetera_testbed::etcd::etcd_cluster;
 use cetera_testing::{Options, Server};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
@@ -272,14 +272,14 @@ fn cetera_with_low_limits_and_auth() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn etcd_exports_and_imports() {
-    transfers(&Etcd::start(1).await.endpoints[0]).await;
+    transfers(etcd_cluster(1, &[])[0].address()).await;
 }
 
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn etcd_with_low_limits_and_auth() {
     let flags = LOW_LIMITS.map(|(name, value)| format!("--{name}={value}"));
-    respects_limits_and_permissions(&Etcd::start_with(1, &flags.each_ref().map(String::as_str)).await.endpoints[0]);
+    respects_limits_and_permissions(etcd_cluster(1, &flags.each_ref().map(String::as_str))[0].address());
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::soon;
 use crate::common::Gate;
 use cetera_etcd::concurrency::{Guard, Mutex, Session};
 use cetera_etcd::{Client, Compare, Error, Put};
-use cetera_testbed::etcd::Etcd;
+use cetera_testbed::etcd::etcd_cluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -37,9 +37,9 @@ async fn add_one(client: &Client, lock: &Guard) -> Result<(), Error> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_lock_has_one_holder_during_cluster_faults() -> Result<(), Error> {
-    let etcd = Etcd::start(3).await;
+    let etcd = etcd_cluster(3, &[]);
     let mut gates = Vec::new();
-    for endpoint in &etcd.endpoints {
+    for endpoint in &etcd.endpoints() {
         gates.push(Gate::to(endpoint).await);
     }
     let endpoints: Vec<&str> = gates.iter().map(|gate| gate.endpoint.as_str()).collect();
@@ -63,11 +63,11 @@ async fn a_lock_has_one_holder_during_cluster_faults() -> Result<(), Error> {
     }
     let trouble = async {
         for turn in 0.. {
-            let (gate, next) = (&gates[turn % 3], &etcd.endpoints[(turn + 1) % 3]);
+            let (gate, next) = (&gates[turn % 3], etcd[(turn + 1) % 3].address());
             gate.close();
-            let member = etcd.client().member_at(next)?.status().await?.header.member_id;
+            let member = etcd.full_client().member_at(next)?.status().await?.header.member_id;
             // It may lead already.
-            let _ = etcd.client().move_leader(member).await;
+            let _ = etcd.full_client().move_leader(member).await;
             sleep(Duration::from_millis(50)).await;
             gate.open();
             sleep(Duration::from_millis(50)).await;
@@ -84,7 +84,7 @@ async fn a_lock_has_one_holder_during_cluster_faults() -> Result<(), Error> {
         done = soon(working) => done?,
         failed = trouble => failed?,
     }
-    let number = etcd.client().get("/number").await?;
+    let number = etcd.full_client().get("/number").await?;
     let number = number.first().map(|kv| kv.value_str().into_owned()).unwrap_or_default();
     assert!(number.starts_with(&format!("{} ", WORKERS * ROUNDS)), "{number}");
     Ok(())

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use cetera_bolt::file::Database;
 use cetera_bolt::schema::{Records, Tables};
 use cetera_bolt::snapshot::{Planner, Status, check_sum};
-use cetera_testbed::etcd::{Etcd, etcdutl};
+use cetera_testbed::etcd::{etcd_cluster, etcdutl};
 use cetera_testbed::shell::succeed;
 
 use crate::round_trip::store::{Restored, assert_same, client, fill, guard, save};
@@ -54,10 +54,10 @@ fn written_again(file: &Path) -> PathBuf {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn snapshots_round_trip_through_etcd() {
-    let etcd = Etcd::start(1).await;
-    let (from, folder) = (etcd.endpoints[0].as_str(), tempfile::tempdir().expect("a folder"));
+    let etcd = etcd_cluster(1, &[]);
+    let (from, folder) = (etcd[0].address(), tempfile::tempdir().expect("a folder"));
     let root = Some(("root", "secret"));
-    fill(&etcd.client(), 7).await;
+    fill(&etcd.full_client(), 7).await;
     guard(from, 7).await;
     let theirs = folder.path().join("theirs");
     save(from, root, &theirs).await;
@@ -91,10 +91,10 @@ async fn snapshots_round_trip_through_etcd() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn an_empty_store() {
-    let etcd = Etcd::start(1).await;
+    let etcd = etcd_cluster(1, &[]);
     let folder = tempfile::tempdir().expect("a folder");
     let theirs = folder.path().join("theirs");
-    save(&etcd.endpoints[0], None, &theirs).await;
+    save(etcd[0].address(), None, &theirs).await;
     let ours = written_again(&theirs);
     assert_eq!(our_status(&theirs), etcdutl_status(&theirs));
     assert_eq!(our_status(&ours), etcdutl_status(&ours));

@@ -1,11 +1,13 @@
 //! Starts the servers of one run, samples their CPU time and memory, and stops them before they exhaust the machine.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::io;
+use std::ops::Deref;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cetera_client::{Client, Config};
+use cetera_testbed::cluster::try_leader;
 use cetera_testbed::process::{Launch, Place, Server};
 use tokio::time::{sleep, timeout};
 
@@ -21,22 +23,27 @@ pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
 const LARGE_QUOTA_BYTES: u64 = 16 << 30;
 /// The time allowed for a server to start.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
-/// The time allowed for the members to agree on a leader.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
-/// A readiness or status request is abandoned after this time.
+/// A status request is abandoned after this time.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// One server, which may be stopped.
+/// A member and its memory samples.
 #[derive(Debug)]
 pub(crate) struct Member {
-    pub(crate) launch: Launch,
-    server: RefCell<Option<Server>>,
+    process: cetera_testbed::Member,
     peak: Cell<u64>,
+}
+
+impl Deref for Member {
+    type Target = cetera_testbed::Member;
+
+    fn deref(&self) -> &Self::Target {
+        &self.process
+    }
 }
 
 impl Member {
     pub(crate) fn new(launch: Launch) -> Member {
-        Member { launch, server: RefCell::new(None), peak: Cell::new(0) }
+        Member { process: cetera_testbed::Member::new(launch), peak: Cell::new(0) }
     }
 
     /// Returns the client address.
@@ -53,38 +60,20 @@ impl Member {
 
     /// Starts the process without waiting for it.
     pub(crate) fn spawn(&self) -> Result<(), String> {
-        self.spawn_with(Launch::start)
-    }
-
-    fn spawn_with(&self, spawn: impl FnOnce(&Launch) -> io::Result<Server>) -> Result<(), String> {
-        let server = spawn(&self.launch).map_err(|error| format!("cannot start the server: {error}"))?;
-        self.server.replace(Some(server));
-        Ok(())
+        self.try_start(&self.launch)
     }
 
     /// Starts a stopped member, and returns the time until it serves a linearizable read.
     pub(crate) async fn start(&self) -> Result<Duration, String> {
         let started = Instant::now();
         self.spawn()?;
-        self.ready().await?;
+        self.try_ready(START_TIMEOUT).await?;
         Ok(started.elapsed())
-    }
-
-    async fn ready(&self) -> Result<(), String> {
-        let deadline = Instant::now() + START_TIMEOUT;
-        while !matches!(timeout(PROBE_TIMEOUT, rpc::read(&self.address())).await, Ok(Ok(_))) {
-            self.check_running()?;
-            if Instant::now() > deadline {
-                return Err(format!("the server did not start within {START_TIMEOUT:?}\n{}", self.launch.last_lines()));
-            }
-            sleep(Duration::from_millis(1)).await;
-        }
-        Ok(())
     }
 
     /// Hands the process to the caller, so that its exit is not an error.
     pub(crate) fn detach(&self) -> Result<Server, String> {
-        self.server.take().ok_or_else(|| format!("{} is not running", self.launch.place.name))
+        self.process.detach().ok_or_else(|| format!("{} is not running", self.launch.place.name))
     }
 
     /// Sends SIGKILL and waits for the process to exit.
@@ -100,25 +89,20 @@ impl Member {
 
     /// Returns the process's current resource usage.
     pub(crate) fn usage(&self) -> Result<Usage, String> {
-        Usage::of(self.server.borrow().as_ref().ok_or_else(|| format!("{} is not running", self.launch.place.name))?)
+        self.with_server(|server| Usage::of(server)).ok_or_else(|| format!("{} is not running", self.name()))?
     }
 
     fn cpu(&self) -> Duration {
-        self.server.borrow().as_ref().map_or(Duration::ZERO, Server::cpu)
+        self.with_server(|server| server.cpu()).unwrap_or_default()
     }
 
     fn memory(&self) -> u64 {
-        self.server.borrow().as_ref().map_or(0, Server::anonymous_bytes)
+        self.with_server(|server| server.anonymous_bytes()).unwrap_or_default()
     }
 
     /// Returns the highest anonymous memory that [`Members::guard`] has sampled since the last call, in bytes.
     pub(crate) fn take_peak(&self) -> u64 {
         self.peak.take().max(self.memory())
-    }
-
-    pub(crate) fn check_running(&self) -> Result<(), String> {
-        let Some(status) = self.server.borrow_mut().as_mut().and_then(Server::ended) else { return Ok(()) };
-        Err(format!("{} exited: {status}\n{}", self.launch.place.name, self.launch.last_lines()))
     }
 }
 
@@ -196,11 +180,8 @@ impl Members {
             // This is the servers' default.
             launch.log_level = "info";
             if transport != Transport::Plain {
-                let peer = format!("https://{}", launch.place.peer);
-                launch.is_secure = true;
-                launch.place.cluster = launch.place.cluster.replace("http://", "https://");
+                (launch.is_secure, launch.has_peer_tls) = (true, true);
                 launch.flags.extend(transport.certificate_flags(job.dir).map_err(describe)?);
-                launch.flags.extend(["listen", "initial-advertise"].map(|flag| format!("--{flag}-peer-urls={peer}")));
             }
             launch.flags.extend_from_slice(flags);
             launches.push(launch);
@@ -208,10 +189,12 @@ impl Members {
         adjust(&mut launches[..count]).map_err(describe)?;
         let mut voters: Vec<_> = launches.into_iter().map(Member::new).collect();
         let mut spare = voters.remove(count);
-        spare.launch.flags.push("--initial-cluster-state=existing".to_owned());
-        voters.iter().try_for_each(|member| member.spawn_with(&mut spawn))?;
+        spare.process.launch.flags.push("--initial-cluster-state=existing".to_owned());
         for member in &voters {
-            member.ready().await?;
+            member.attach(spawn(&member.launch).map_err(|error| format!("cannot start the server: {error}"))?);
+        }
+        for member in &voters {
+            member.try_ready(START_TIMEOUT).await?;
         }
         Ok(Members { voters, spare, memory_cap: 5_000_000_000 })
     }
@@ -233,22 +216,7 @@ impl Members {
 
     /// Returns the leader, once all voters agree on it.
     pub(crate) async fn leader(&self) -> Result<&Member, String> {
-        let deadline = Instant::now() + ELECTION_TIMEOUT;
-        while Instant::now() < deadline {
-            let (mut ids, mut leaders) = (Vec::new(), Vec::new());
-            for member in &self.voters {
-                let status = member.status().await;
-                ids.push(wire::message(&status, 1).map(|header| wire::integer(header, 2))); // member_id
-                leaders.push(wire::integer(&status, 4)); // leader
-            }
-            if leaders.iter().all(|leader| *leader == leaders[0])
-                && let Some(n) = ids.iter().position(|id| *id == Some(leaders[0]))
-            {
-                return Ok(&self.voters[n]);
-            }
-            sleep(SAMPLE_INTERVAL).await;
-        }
-        Err(format!("the members did not agree on a leader within {ELECTION_TIMEOUT:?}"))
+        Ok(&self.voters[try_leader(self.voters.iter().map(|voter| &voter.process).collect()).await?])
     }
 
     /// Returns the client addresses of all voters except `leader`.

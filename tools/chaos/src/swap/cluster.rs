@@ -63,8 +63,8 @@ impl Cluster {
         let mut place = Place::alone().map_err(|error| error.to_string())?;
         place.name = "learner".to_owned();
         place.cluster = format!("{},learner=http://{}", sandbox.places()[0].cluster, place.peer);
-        let mut learner = member(options, dir, place, &flags)?;
-        learner.launch.flags.push("--initial-cluster-state=existing".to_owned());
+        flags.push("--initial-cluster-state=existing".to_owned());
+        let learner = member(options, dir, place, &flags)?;
 
         let (mut proxies, mut routes) = (Vec::new(), Vec::new());
         for member in &members {
@@ -142,12 +142,9 @@ fn flags(dir: &Path, certificates: &Certificates, jwt: bool) -> std::io::Result<
     Ok(flags)
 }
 
-fn member(options: &Options, dir: &Path, mut place: Place, flags: &[String]) -> Result<Member, String> {
+fn member(options: &Options, dir: &Path, place: Place, flags: &[String]) -> Result<Member, String> {
     let dir = dir.join(&place.name);
-    place.cluster = place.cluster.replace("http://", "https://");
-    // These override the plaintext peer URLs that `Launch` passes first.
-    let peer_urls = ["listen", "initial-advertise"].map(|flag| format!("--{flag}-peer-urls=https://{}", place.peer));
     let launch = Launch::at(&options.server, &dir, place).map_err(|error| format!("{}: {error}", dir.display()))?;
-    let launch = Launch { flags: [flags, &peer_urls].concat(), log_level: "info", is_secure: true, ..launch };
+    let launch = Launch { flags: flags.to_vec(), has_peer_tls: true, log_level: "info", is_secure: true, ..launch };
     Ok(Member::new(launch, Hooks::new(&dir.join("faults")), None))
 }

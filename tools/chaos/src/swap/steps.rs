@@ -5,6 +5,7 @@ use std::ops::Range;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
 use cetera_rng::Rng;
+use cetera_testbed::cluster::try_leader;
 use prost::Message;
 use tokio::time::sleep;
 
@@ -113,7 +114,7 @@ impl<'a> Operator<'a> {
                 if moved { Ok(()) } else { Err("MoveLeader failed".to_owned()) }
             })
             .await?;
-            let id = until("the member's ID", async || Ok(status(member).await?.1)).await?;
+            let id = until("the member's ID", async || member_id(member).await).await?;
             member.etcd.replace(Some(self.options.etcd.program.clone()));
             harness.replace_with_learner(n, id, &mut self.rng).await?;
             self.complete(format!("replace {} with etcd", member.launch.place.name)).await?;
@@ -161,7 +162,7 @@ impl<'a> Operator<'a> {
     }
 
     async fn leader_last(&mut self) -> Result<Vec<usize>, String> {
-        let leader = until("a leader", async || self.leader().await).await?;
+        let leader = self.leader().await?;
         let mut order: Vec<usize> = (0..MEMBERS).filter(|n| *n != leader).collect();
         self.rng.shuffle(&mut order);
         order.push(leader);
@@ -169,13 +170,7 @@ impl<'a> Operator<'a> {
     }
 
     async fn leader(&self) -> Result<usize, String> {
-        for (n, member) in self.cluster.harness.members.iter().enumerate() {
-            let (leader, id) = status(member).await?;
-            if leader == id {
-                return Ok(n);
-            }
-        }
-        Err("no member leads".to_owned())
+        try_leader(self.cluster.harness.members.iter().map(|member| &**member).collect()).await
     }
 
     fn has_compacted(&self, log_of: impl Fn(&Member) -> std::path::PathBuf) -> Result<(), String> {
@@ -188,10 +183,9 @@ impl<'a> Operator<'a> {
     }
 }
 
-/// Returns the leader's ID according to a member, and the member's own ID.
-async fn status(member: &Member) -> Result<(u64, u64), String> {
-    let status = member.status().await.and_then(|status| Some((status.leader, status.header?.member_id)));
-    status.ok_or_else(|| format!("{} does not report its status", member.launch.place.name))
+async fn member_id(member: &Member) -> Result<u64, String> {
+    let id = member.status().await.and_then(|status| Some(status.header?.member_id));
+    id.ok_or_else(|| format!("{} does not report its status", member.launch.place.name))
 }
 
 async fn call_member<Q: Message, S: Message + Default>(

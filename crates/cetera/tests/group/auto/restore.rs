@@ -6,10 +6,13 @@ use cetera_testbed::shell::run;
 use cetera_testbed::wait::until;
 
 use super::{Site, await_page};
-use crate::group::member::{CETERA, ctl};
+use crate::ctl::Ctl as _;
+use crate::group::listing;
+use crate::programs::CETERA;
 
 fn revision(site: &Site) -> i64 {
-    let response: serde_json::Value = serde_json::from_str(&site.ctl(0, &["get", "key", "-w=json"])).expect("JSON");
+    let response: serde_json::Value =
+        serde_json::from_str(&site.hosts[0].ok(&["get", "key", "-w=json"])).expect("JSON");
     response["header"]["revision"].as_i64().expect("a revision")
 }
 
@@ -17,53 +20,55 @@ fn revision(site: &Site) -> i64 {
 #[ignore = "slow: run ./scripts/test --all"]
 fn the_backup_is_restored_only_when_every_member_opts_in() {
     let mut site = Site::new(3);
-    let url = format!("file://{}/backup", site.dir.path().display());
+    let url = format!("file://{}/backup", site.hosts.dir.path().display());
     site.flags = vec![format!("--backup-url={url}"), "--backup-interval=50ms".to_owned()];
-    let mut site = site.bootstrap();
+    let site = site.bootstrap();
     for round in 0..2 {
         let before = revision(&site);
         let list = || run(Command::new(CETERA).args(["backup", "list", &url])).unwrap_or_default();
         until("the write to be archived", || list().contains(&format!(" to {before},")));
-        (0..3).for_each(|at| site.wipe(at));
-        site.start(1, &["--backup-auto-restore", &crate::group::cluster(&[&site.places[1]])]);
-        site.member(1).await_log("may still have a quorum");
-        let wal_dir = format!("--wal-dir={}/wal-{round}", site.dir.path().display());
+        (0..3).for_each(|at| site.hosts[at].wipe());
+        site.start(1, &["--backup-auto-restore", &listing([&site.hosts[1]])]);
+        site.hosts[1].await_log("may still have a quorum");
+        let wal_dir = format!("--wal-dir={}/wal-{round}", site.hosts.dir.path().display());
         site.start(0, &["--backup-auto-restore", &wal_dir]);
         site.start(1, &["--backup-auto-restore"]);
         site.start(2, &[]);
         site.await_status(0, "restart the members with --backup-auto-restore");
-        await_page(&site.places[0], "/readyz", "is waiting for m2");
+        await_page(&site.hosts[0], "/readyz", "is waiting for m2");
 
         site.start(2, &["--backup-auto-restore"]);
         site.await_full_strength();
         assert!(revision(&site) >= before + 1_000_000_000);
-        let error = ctl(&site.places[1].client, &["get", "key", &format!("--rev={before}")]).expect_err("compacted");
+        let error = site.hosts[1].ctl(&["get", "key", &format!("--rev={before}")]).expect_err("compacted");
         assert!(error.contains("has been compacted"), "{error}");
-        site.ctl(0, &["put", "key", "kept"]);
+        site.hosts[0].ok(&["put", "key", "kept"]);
     }
 }
 
 #[test]
 fn an_unreadable_backup_prevents_a_bootstrap() {
-    let mut site = Site::new(1);
-    let path = site.dir.path().join("backup");
+    let site = Site::new(1);
+    let path = site.hosts.dir.path().join("backup");
     std::fs::create_dir_all(path.join("timelines")).expect("the directory is writable");
     std::fs::write(path.join("timelines/00000001.json"), "damaged").expect("the directory is writable");
     site.start(0, &[&format!("--backup-url=file://{}", path.display()), "--backup-auto-restore"]);
-    await_page(&site.places[0], "/readyz", "cannot restore the backup");
-    site.member(0).await_log("00000001.json");
+    await_page(&site.hosts[0], "/readyz", "cannot restore the backup");
+    site.hosts[0].await_log("00000001.json");
 }
 
 #[test]
 fn the_backup_of_a_cluster_that_is_still_writing_is_not_restored() {
     let mut site = Site::new(1);
-    site.flags =
-        vec![format!("--backup-url=file://{}/backup", site.dir.path().display()), "--backup-interval=50ms".to_owned()];
-    let mut site = site.bootstrap();
-    await_page(&site.places[0], "/metrics", "cetera_backup_restorable 1");
-    site.start(1, &[&crate::group::cluster(&[&site.places[1]]), "--backup-auto-restore", "--backup-interval=2s"]);
+    site.flags = vec![
+        format!("--backup-url=file://{}/backup", site.hosts.dir.path().display()),
+        "--backup-interval=50ms".to_owned(),
+    ];
+    let site = site.bootstrap();
+    await_page(&site.hosts[0], "/metrics", "cetera_backup_restorable 1");
+    site.start(1, &[&listing([&site.hosts[1]]), "--backup-auto-restore", "--backup-interval=2s"]);
     until("the restore to be refused", || {
-        site.ctl(0, &["put", "key", "kept"]);
-        site.member(1).log().contains("a running cluster still writes to it")
+        site.hosts[0].ok(&["put", "key", "kept"]);
+        site.hosts[1].log().contains("a running cluster still writes to it")
     });
 }

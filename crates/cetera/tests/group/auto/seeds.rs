@@ -1,6 +1,7 @@
 //! Tests that the `--restore-*` flags give a new cluster its data, and never replace newer data.
 
 use super::Site;
+use crate::ctl::Ctl as _;
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
@@ -13,13 +14,13 @@ fn a_new_cluster_starts_from_an_earlier_point_of_a_growing_archive() {
     let mut site = Site::new(3);
     site.flags = vec![format!("--restore-url={}", source.url()), format!("--restore-to-time={time}")];
     site.start_all();
-    site.member(0).await_log("restored the backup");
+    site.hosts[0].await_log("restored the backup");
     site.await_full_strength();
     site.assert_value(1, "latest", "earlier");
 
-    site.ctl(0, &["put", "latest", "own"]);
+    site.hosts[0].ok(&["put", "latest", "own"]);
     drop(source);
-    site.wipe(0);
+    site.hosts[0].wipe();
     site.start_all();
     site.await_full_strength();
     site.assert_value(0, "latest", "own");
@@ -29,23 +30,23 @@ fn a_new_cluster_starts_from_an_earlier_point_of_a_growing_archive() {
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_snapshot_is_restored_only_into_a_cluster_that_never_existed() {
     let mut site = Site::new(1).bootstrap();
-    let file = site.dir.path().join("snapshot.db");
-    site.ctl(0, &["snapshot", "save", &file.to_string_lossy()]);
+    let file = site.hosts.dir.path().join("snapshot.db");
+    site.hosts[0].ok(&["snapshot", "save", &file.to_string_lossy()]);
     let whole = std::fs::read(&file).expect("the snapshot");
     site.flags = vec![format!("--restore-snapshot={}", file.display()), format!("--backup-url={}", site.url())];
-    site.wipe(0);
+    site.hosts[0].wipe();
     site.start(0, &["--initial-cluster-bootstrap=false"]);
     site.await_status(0, "--initial-cluster-bootstrap is false");
 
     std::fs::write(&file, &whole[..whole.len() - 32]).expect("written");
     site.start(0, &[]);
-    site.member(0).await_log("the file has no checksum");
+    site.hosts[0].await_log("the file has no checksum");
     std::fs::write(&file, whole).expect("written");
     site.start(0, &[]);
     site.await_full_strength();
 
     site.put_and_restore(0, "newer");
-    site.wipe(0);
+    site.hosts[0].wipe();
     site.start(0, &[]);
     site.await_status(0, "the backup has data");
     site.flags[0] = format!("--restore-url={}/", site.url());

@@ -5,43 +5,44 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use cetera_testbed::Member;
 use cetera_testbed::shell::succeed;
 
 use super::{Site, await_page};
-use crate::group::cluster;
-use crate::group::member::{ctl, until};
+use crate::ctl::{Ctl as _, ctl};
+use crate::group::listing;
 
 impl Site {
     /// Kills a member, and returns a copy of its data directory.
-    pub(super) fn snapshot_volume(&mut self, at: usize) -> PathBuf {
-        self.members[at] = None;
-        let copy = tempfile::tempdir_in(self.dir.path()).expect("a directory").keep().join("volume");
-        succeed(Command::new("cp").arg("-a").arg(&self.places[at].data).arg(&copy));
+    pub(super) fn snapshot_volume(&self, at: usize) -> PathBuf {
+        self.hosts[at].kill();
+        let copy = tempfile::tempdir_in(self.hosts.dir.path()).expect("a directory").keep().join("volume");
+        succeed(Command::new("cp").arg("-a").arg(self.hosts[at].data_dir()).arg(&copy));
         copy
     }
 
     /// Kills a member, and replaces its data directory.
-    pub(super) fn mount(&mut self, at: usize, volume: &Path) {
-        self.wipe(at);
-        fs::rename(volume, &self.places[at].data).expect("the volume exists");
+    pub(super) fn mount(&self, at: usize, volume: &Path) {
+        self.hosts[at].wipe();
+        fs::rename(volume, self.hosts[at].data_dir()).expect("the volume exists");
     }
 
     pub(super) fn ask_to_force(&self, at: usize) {
-        fs::write(self.places[at].data.join("force-new-cluster"), "").expect("the directory is writable");
+        fs::write(self.hosts[at].data_dir().join("force-new-cluster"), "").expect("the directory is writable");
     }
 
     #[track_caller]
     pub(super) fn assert_value(&self, at: usize, key: &str, value: &str) {
-        assert_eq!(self.ctl(at, &["get", key, "--print-value-only"]).trim(), value);
+        assert_eq!(self.hosts[at].await_ready().value(key), value);
     }
 
     /// Waits until a member refuses to serve its data, and checks that this process has not served it before.
     #[track_caller]
     pub(super) fn await_refusal(&self, at: usize, reason: &str) {
-        self.member(at).await_log(reason);
-        await_page(&self.places[at], "/health", "CLUSTER HISTORY CONFLICT");
-        ctl(&self.places[at].client, &["get", "key", "--consistency=s"]).expect_err("the data is outdated");
-        assert!(!self.member(at).log().contains("ready to serve client requests"));
+        self.hosts[at].await_log(reason);
+        await_page(&self.hosts[at], "/health", "CLUSTER HISTORY CONFLICT");
+        self.hosts[at].ctl(&["get", "key", "--consistency=s"]).expect_err("the data is outdated");
+        assert!(!self.hosts[at].log().contains("ready to serve client requests"));
     }
 }
 
@@ -49,49 +50,50 @@ impl Site {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_member_restarts_on_a_volume_that_is_mounted_over_it() {
-    let mut site = Site::new(1).bootstrap();
-    let (volume, data) = (site.snapshot_volume(0), site.places[0].data.clone());
-    let root_disk = site.dir.path().join("root-disk");
-    site.wipe(0);
+    let site = Site::new(1).bootstrap();
+    let (volume, data) = (site.snapshot_volume(0), site.hosts[0].data_dir().to_owned());
+    let root_disk = site.hosts.dir.path().join("root-disk");
+    site.hosts[0].wipe();
     fs::create_dir(&root_disk).expect("a directory");
     symlink(&root_disk, &data).expect("a link");
     site.start(0, &[]);
-    site.ctl(0, &["put", "key", "early"]);
+    site.hosts[0].await_ready().ok(&["put", "key", "early"]);
     symlink(&volume, data.with_extension("new")).expect("a link");
     fs::rename(data.with_extension("new"), &data).expect("the link is replaced");
-    site.member(0).await_log("restarting on that volume");
+    site.hosts[0].await_log("restarting on that volume");
     site.await_full_strength();
 }
 
 #[test]
 fn a_sole_member_whose_directory_is_deleted_rejects_writes_and_keeps_the_last_copy() {
     let site = Site::new(1).bootstrap();
-    fs::remove_dir_all(&site.places[0].data).expect("the data directory exists");
+    fs::remove_dir_all(site.hosts[0].data_dir()).expect("the data directory exists");
     assert_eq!(site.await_status(0, "snapshot save"), Some(1));
-    await_page(&site.places[0], "/readyz", "DATA DIRECTORY LOST");
-    await_page(&site.places[0], "/livez", "200 OK");
-    ctl(&site.places[0].client, &["put", "key", "lost"]).expect_err("the write would not survive a restart");
-    let file = site.dir.path().join("last.db");
-    site.ctl(0, &["snapshot", "save", &file.to_string_lossy()]);
+    await_page(&site.hosts[0], "/readyz", "DATA DIRECTORY LOST");
+    await_page(&site.hosts[0], "/livez", "200 OK");
+    site.hosts[0].ctl(&["put", "key", "lost"]).expect_err("the write would not survive a restart");
+    let file = site.hosts.dir.path().join("last.db");
+    site.hosts[0].ok(&["snapshot", "save", &file.to_string_lossy()]);
     assert!(fs::read(file).expect("a snapshot").windows(4).any(|bytes| bytes == b"kept"));
 }
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_member_whose_directory_is_deleted_or_reverted_is_replaced() {
-    let mut site = Site::new(3).bootstrap();
-    fs::remove_dir_all(&site.places[0].data).expect("the data directory exists");
-    site.member(0).await_log("replacing it");
+    let site = Site::new(3).bootstrap();
+    fs::remove_dir_all(site.hosts[0].data_dir()).expect("the data directory exists");
+    site.hosts[0].await_log("replacing it");
     site.await_full_strength();
 
     let old = site.snapshot_volume(1);
     site.start(1, &[]);
     site.await_full_strength();
-    site.ctl(0, &["move-leader", &site.id(0, 0), "--endpoints", &site.endpoints()]);
-    site.ctl(1, &["put", "later", "kept"]);
+    ctl(&site.endpoints(), &["move-leader", &site.id(0, 0)]).expect("a transfer");
+    site.hosts.settle();
+    site.hosts[1].ok(&["put", "later", "kept"]);
     site.mount(1, &old);
     site.start(1, &[]);
-    site.member(1).await_log("replacing it");
+    site.hosts[1].await_log("replacing it");
     site.await_full_strength();
     site.assert_value(1, "later", "kept");
     assert_eq!(site.set_aside(1).len(), 1);
@@ -100,15 +102,15 @@ fn a_member_whose_directory_is_deleted_or_reverted_is_replaced() {
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_reverted_majority_does_not_outvote_the_current_member() {
-    let mut site = Site::new(3).bootstrap();
+    let site = Site::new(3).bootstrap();
     let old = [0, 1].map(|at| site.snapshot_volume(at));
     (0..2).for_each(|at| site.start(at, &[]));
-    site.ctl(2, &["put", "later", "kept"]);
-    site.ctl(2, &["put", "last", "commits the previous write on disk"]);
+    site.hosts[2].await_ready().ok(&["put", "later", "kept"]);
+    site.hosts[2].ok(&["put", "last", "commits the previous write on disk"]);
     (0..2).for_each(|at| site.mount(at, &old[at]));
     // The current member would be the last to campaign.
     site.start(2, &["--election-timeout=3000", "--initial-election-tick-advance=false"]);
-    site.member(2).await_log("serving peer traffic");
+    site.hosts[2].await_log("serving peer traffic");
     (0..2).for_each(|at| site.start(at, &[]));
     site.assert_value(0, "later", "kept");
 }
@@ -117,42 +119,42 @@ fn a_reverted_majority_does_not_outvote_the_current_member() {
 #[ignore = "slow: run ./scripts/test --all"]
 fn the_first_member_does_not_serve_a_copy_from_before_the_cluster_grew() {
     let mut site = Site::new(1).bootstrap();
-    let (old, alone) = (site.snapshot_volume(0), cluster(&[&site.places[0]]));
+    let (old, alone) = (site.snapshot_volume(0), listing([&site.hosts[0]]));
     site.size = 3;
     site.start_all();
     site.await_full_strength();
-    site.ctl(0, &["put", "later", "kept"]);
+    site.hosts[0].ok(&["put", "later", "kept"]);
     site.mount(0, &old);
     site.start(0, &[&alone]);
-    site.member(0).await_log("replacing it");
+    site.hosts[0].await_log("replacing it");
     site.assert_value(0, "later", "kept");
-    let log = site.member(0).log();
+    let log = site.hosts[0].log();
     assert!(log.find("replacing it") < log.find("ready to serve client requests"), "{log}");
 }
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn dropped_members_stay_down_until_one_of_them_is_forced() {
-    let mut site = Site::new(3).bootstrap();
-    site.members[1..].fill_with(|| None);
+    let site = Site::new(3).bootstrap();
+    site.hosts[1..].iter().for_each(Member::kill);
     site.ask_to_force(0);
-    site.member(0).await_log("forcing restart member");
-    site.ctl(0, &["put", "key", "mistake"]);
+    site.hosts[0].await_log("forcing restart member");
+    site.hosts[0].await_ready().ok(&["put", "key", "mistake"]);
     for at in [1, 2] {
         site.start(at, &[]);
-        site.member(at).await_log("another member continues with force-new-cluster");
+        site.hosts[at].await_log("another member continues with force-new-cluster");
     }
-    site.members[0] = None;
+    site.hosts[0].kill();
     [1, 2].into_iter().for_each(|at| site.start(at, &[]));
     [1, 2].into_iter().for_each(|at| site.await_refusal(at, "has been superseded"));
     assert_eq!(site.await_status(1, "members have outdated data"), Some(1));
 
     // The operator changes their mind, and runs the command on both hosts.
     [1, 2].into_iter().for_each(|at| site.ask_to_force(at));
-    let is_forced = |at: usize| site.member(at).log().contains("forcing restart member");
+    let is_forced = |at: usize| site.hosts[at].log().contains("forcing restart member");
     cetera_testbed::wait::until("a member to be forced", || is_forced(1) || is_forced(2));
     let (forced, other) = if is_forced(1) { (1, 2) } else { (2, 1) };
-    site.member(other).await_log("ignoring the file force-new-cluster");
+    site.hosts[other].await_log("ignoring the file force-new-cluster");
     site.assert_value(forced, "key", "kept");
 }
 
@@ -161,12 +163,12 @@ fn dropped_members_stay_down_until_one_of_them_is_forced() {
 fn a_surviving_wal_is_set_aside_only_when_the_member_is_admitted() {
     let mut site = Site::new(3);
     site.flags = vec!["--wal-dir={}.wal".to_owned()];
-    let mut site = site.bootstrap();
-    let aside = site.places[0].data.with_extension("wal").join("removed-orphan-wal");
-    site.members[1] = None;
-    site.wipe(0);
+    let site = site.bootstrap();
+    let aside = site.hosts[0].data_dir().with_extension("wal").join("removed-orphan-wal");
+    site.hosts[1].kill();
+    site.hosts[0].wipe();
     site.start(0, &[]);
-    await_page(&site.places[0], "/readyz", "has data but no quorum");
+    await_page(&site.hosts[0], "/readyz", "has data but no quorum");
     assert!(!aside.exists(), "the data volume may only be late");
     site.start(1, &[]);
     site.await_full_strength();
@@ -175,16 +177,16 @@ fn a_surviving_wal_is_set_aside_only_when_the_member_is_admitted() {
 
 #[test]
 fn no_empty_cluster_starts_inside_or_above_another_store() {
-    let mut site = Site::new(1).bootstrap();
-    site.members[0] = None;
-    let (place, store) = (&site.places[0], site.places[0].data.clone());
-    for dir in [&store.join("data"), site.dir.path()] {
-        let flags = [&*cluster(&[place]), &format!("--data-dir={}", dir.display())];
-        let (status, log) = place.start(&flags).await_exit();
+    let site = Site::new(1).bootstrap();
+    site.hosts[0].kill();
+    let (member, store) = (&site.hosts[0], site.hosts[0].data_dir().to_owned());
+    for dir in [&store.join("data"), store.parent().expect("a parent")] {
+        let flags = [&*listing([member]), &format!("--data-dir={}", dir.display())];
+        let (status, log) = member.start_with(&[flags[0], flags[1], "--initial-cluster-state=new"]).await_exit();
         assert!(status.code() == Some(1) && log.contains("is another data directory"), "{log}");
-        let _auto = place.start(&[flags[0], flags[1], "--initial-cluster-state=auto"]);
-        await_page(place, "/readyz", "contains another one or lies in one");
+        member.start_with(&flags);
+        await_page(member, "/readyz", "contains another one or lies in one");
     }
     site.start(0, &[]);
-    until(&site.places[0].client, &["get", "key"], |printed| printed.contains("kept"));
+    site.assert_value(0, "key", "kept");
 }

@@ -6,30 +6,34 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::cluster::ELECTION;
+use cetera_testbed::etcd::etcd_program;
+use cetera_testbed::wait::{eventually, retry};
+use cetera_testbed::{Cluster, Member};
 
-use crate::migration::fixture::Implementation::{self, Cetera, Etcd};
-use crate::migration::fixture::{Cluster, Member, etcd_minor, etcd_program, etcdutl, eventually, run};
+use crate::programs::Implementation::{self, Cetera, Etcd};
+use crate::programs::{etcd_minor, run};
 
 const FAST: [&str; 3] = ["--heartbeat-interval=20", "--election-timeout=200", "--strict-reconfig-check=false"];
 
 /// Starts etcd members that hold the key `a`.
 fn etcd_cluster(size: usize, flags: &[&str]) -> Cluster {
     let cluster = Cluster::start(Etcd, size, &[&FAST, flags].concat());
-    cluster.on_leader("a write", |client| client.put("a", "1"));
+    cluster.despite_elections(|client| client.put("a", "1"));
     cluster
 }
 
 #[track_caller]
 fn assert_serves(member: &mut Member, implementation: Implementation, value: &str) {
-    member.restart(implementation);
-    assert_eq!(eventually("a read", || member.connect()?.get("a")).as_deref(), Some(value));
+    member.restart_as(implementation);
+    assert_eq!(retry(ELECTION, || member.connect()?.get("a")).as_deref(), Some(value));
 }
 
 #[track_caller]
 fn assert_fails(member: &mut Member, implementation: Implementation, reason: &str) {
     member.stop();
-    member.start(implementation);
-    assert!(!member.await_exit().success());
+    member.start_as(implementation);
+    assert!(!member.await_exit().0.success());
     assert!(member.log().contains(reason), "no {reason:?} in the log");
 }
 
@@ -37,17 +41,8 @@ fn sh(dir: &Path, script: &str) -> String {
     run(Path::new("sh"), &["-ec", &format!("cd '{}'; {script}", dir.display())]).expect(script)
 }
 
-/// Restores `file` into the data directory of `member`. `tool` is the program and its leading arguments.
-fn restore(file: &Path, member: &Member, tool: &[&str], flags: &[String]) {
-    let own = [
-        format!("--name={}", member.name()),
-        format!("--data-dir={}", member.launch.data_dir.display()),
-        format!("--initial-cluster={}", member.launch.place.cluster),
-        format!("--initial-advertise-peer-urls={}", member.peer_url()),
-    ];
-    let common = ["snapshot", "restore", file.to_str().unwrap(), "--bump-revision=100", "--mark-compacted"];
-    let arguments = tool[1..].iter().copied().chain(common).chain(own.iter().chain(flags).map(String::as_str));
-    run(Path::new(tool[0]), &arguments.collect::<Vec<_>>()).unwrap();
+fn restore(file: &Path, member: &Member, tool: Implementation, flags: &[String]) {
+    member.restore(tool.restore(file).args(["--bump-revision=100", "--mark-compacted"]).args(flags));
 }
 
 fn first_segment(wal_dir: &Path) -> PathBuf {
@@ -57,11 +52,11 @@ fn first_segment(wal_dir: &Path) -> PathBuf {
 #[test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 fn etcd_fails_on_a_converted_directory_and_starts_on_a_copy_of_the_backup() {
-    let mut cluster = Cluster::new(1, &FAST);
+    let mut cluster = Cluster::new(Cetera, 1, &FAST);
     let (member, wal_dir) = (&mut cluster.members[0], cluster.dir.path().join("wal"));
     let data_dir = member.launch.data_dir.clone();
     member.launch.flags.push(format!("--wal-dir={}", wal_dir.display()));
-    member.restart(Etcd);
+    member.restart_as(Etcd);
     member.client().put("a", "1").unwrap();
     member.kill();
 
@@ -88,7 +83,7 @@ fn etcd_fails_on_a_converted_directory_and_starts_on_a_copy_of_the_backup() {
 #[ignore = "needs etcd: run ./scripts/test --all"]
 fn a_refused_directory_still_starts_under_etcd() {
     let mut cluster = etcd_cluster(1, &[]);
-    let mut second = Cluster::new(1, &FAST);
+    let mut second = Cluster::new(Cetera, 1, &FAST);
     let (member, intruder) = (&mut cluster.members[0], &mut second.members[0]);
     let wal_dir = member.launch.data_dir.join("member/wal");
     intruder.launch.data_dir = member.launch.data_dir.clone();
@@ -147,9 +142,9 @@ fn a_refused_directory_still_starts_under_etcd() {
 #[ignore = "needs etcd: run ./scripts/test --all"]
 fn force_new_cluster_continues_alone_on_an_etcd_directory() {
     let mut cluster = etcd_cluster(2, &[]);
-    cluster.members[0].await_ready();
-    cluster.members.iter_mut().for_each(Member::kill);
-    cluster.members[0].launch.flags.push("--force-new-cluster".to_owned());
+    cluster[0].await_ready();
+    cluster.kill_all();
+    cluster[0].launch.flags.push("--force-new-cluster".to_owned());
     assert_serves(&mut cluster.members[0], Cetera, "1");
     assert_eq!(cluster.member_list().len(), 1);
 }
@@ -162,8 +157,7 @@ fn a_joiner_that_received_nothing_catches_up() {
     let at = cluster.add(true);
     let id = cluster.id(at);
     let joiner = &mut cluster.members[at];
-    joiner.start(Etcd);
-    joiner.await_log("starting local member");
+    joiner.start_as(Etcd).await_log("starting local member");
     let segment = first_segment(&joiner.launch.data_dir.join("member/wal"));
     eventually("etcd's log", || segment.metadata());
     joiner.kill();
@@ -172,11 +166,11 @@ fn a_joiner_that_received_nothing_catches_up() {
     let end = (0..3).fold(0, |at, _| at + 8 + usize::from(bytes[at]).next_multiple_of(8));
     fs::write(&segment, &bytes[..end]).unwrap();
     sh(&joiner.launch.data_dir, "rm -f member/snap/*; touch member/snap/db");
-    etcdutl(&["defrag", "--data-dir", joiner.launch.data_dir.to_str().unwrap()]).unwrap();
+    run(&etcd_program("etcdutl"), &["defrag", "--data-dir", joiner.launch.data_dir.to_str().unwrap()]).unwrap();
     // The leader must forget what the joiner acknowledged.
-    cluster.members[0].restart(Etcd);
+    cluster[0].restart_as(Etcd);
 
-    cluster.members[at].start(Cetera);
+    cluster[at].start_as(Cetera);
     cluster.promote(at);
     assert_serves(&mut cluster.members[at], Cetera, "1");
     assert_eq!(cluster.id(at), id);
@@ -187,26 +181,23 @@ fn a_joiner_that_received_nothing_catches_up() {
 fn stock_restores_form_an_ordinary_cluster_with_native_ones() {
     let source = etcd_cluster(1, &[]);
     let file = source.dir.path().join("saved.db");
-    fs::write(&file, source.members[0].client().snapshot().unwrap()).unwrap();
+    fs::write(&file, source[0].client().snapshot().unwrap()).unwrap();
     drop(source.members);
-    let mut cluster = Cluster::new(3, &FAST);
-    let restore = |member: &Member, tool: &[&str], flags: &[String]| restore(&file, member, tool, flags);
-    let (stock, own) = (etcd_program("etcdutl"), Cetera.program());
-    let (stock, own) = ([stock.to_str().unwrap()], [own.to_str().unwrap(), "util"]);
+    let mut cluster = Cluster::new(Cetera, 3, &FAST);
     let wal_dirs = [0, 1].map(|at| [format!("--wal-dir={}/wal{at}", cluster.dir.path().display())]);
-    cluster.members.iter_mut().zip(&wal_dirs).for_each(|(member, flag)| member.launch.flags.extend(flag.clone()));
+    cluster.iter_mut().zip(&wal_dirs).for_each(|(member, flag)| member.launch.flags.extend(flag.clone()));
     // A script may restore into the same place again. The second member gets --wal-dir only when it starts.
     for _ in 0..2 {
-        restore(&cluster.members[0], &stock, &wal_dirs[0]);
-        restore(&cluster.members[1], &stock, &[]);
-        restore(&cluster.members[2], &own, &[]);
-        cluster.members.iter_mut().for_each(|member| member.start(Cetera));
-        cluster.members.iter_mut().for_each(Member::await_ready);
-        let histories: Vec<_> = cluster.members.iter().map(|member| member.state()["history"].clone()).collect();
+        restore(&file, &cluster[0], Etcd, &wal_dirs[0]);
+        restore(&file, &cluster[1], Etcd, &[]);
+        restore(&file, &cluster[2], Cetera, &[]);
+        cluster.iter_mut().for_each(|member| _ = member.start_as(Cetera));
+        cluster.settle();
+        let histories: Vec<_> = cluster.iter().map(|member| super::summary(member)["history"].clone()).collect();
         assert!(histories.iter().all(|history| *history == histories[2] && !history.is_null()), "{histories:?}");
-        assert_eq!(cluster.on_leader("a write", |client| client.put("b", "2")), 103);
-        cluster.members.iter_mut().for_each(Member::kill);
-        cluster.members.iter().for_each(|member| drop(sh(&member.launch.data_dir, "rm -r member")));
+        assert_eq!(cluster.despite_elections(|client| client.put("b", "2")), 103);
+        cluster.kill_all();
+        cluster.iter().for_each(|member| drop(sh(&member.launch.data_dir, "rm -r member")));
         sh(cluster.dir.path(), "rm -r wal0 wal1");
     }
 }
@@ -216,14 +207,13 @@ fn stock_restores_form_an_ordinary_cluster_with_native_ones() {
 fn a_stock_restore_is_not_converted_while_its_cluster_runs_on_etcds_log() {
     let source = etcd_cluster(1, &[]);
     let file = source.dir.path().join("saved.db");
-    fs::write(&file, source.members[0].client().snapshot().unwrap()).unwrap();
+    fs::write(&file, source[0].client().snapshot().unwrap()).unwrap();
     drop(source.members);
-    let mut cluster = Cluster::new(3, &FAST);
-    let stock = etcd_program("etcdutl");
-    cluster.members.iter().for_each(|member| restore(&file, member, &[stock.to_str().unwrap()], &[]));
+    let mut cluster = Cluster::new(Cetera, 3, &FAST);
+    cluster.iter().for_each(|member| restore(&file, member, Etcd, &[]));
     let (late, running) = cluster.members.split_last_mut().unwrap();
-    running.iter_mut().for_each(|member| member.start(Etcd));
-    running.iter_mut().for_each(Member::await_ready);
+    running.iter_mut().for_each(|member| _ = member.start_as(Etcd));
+    cetera_testbed::cluster::settle(running);
     // One etcd member and one migrating Cetera member together are a majority.
     running[0].kill();
     assert_serves(&mut running[0], Cetera, "1");
@@ -249,9 +239,7 @@ fn every_directory_may_be_a_mount_point() {
     );
     fs::write(wrapper.with_extension("txt"), script).unwrap();
     sh(cluster.dir.path(), "install mounted.txt mounted");
-    member.launch.program = wrapper;
-    member.server = Some(member.launch.start().unwrap());
-    member.await_ready();
+    member.start_as(wrapper).await_ready();
     let line = member.await_log("converted the etcd data directory");
     assert!(line.contains("member/snap/etcd-backup") && line.contains("member/wal/etcd-backup"), "{line}");
     assert!(first_segment(&data_dir.join("member/wal/etcd-backup")).exists());

@@ -9,9 +9,12 @@ use cetera_bolt::file::Database;
 use cetera_bolt::schema::Tables;
 use cetera_proto::raftpb::{Entry, HardState};
 use cetera_rng::Rng;
+use cetera_testbed::Member;
+use cetera_testbed::cluster::ELECTION;
+use cetera_testbed::wait::retry;
 use prost::Message;
 
-use crate::migration::fixture::{Member, eventually, run};
+use crate::programs::run;
 
 const SECTOR_BYTES: u64 = 512;
 const SHA256_BYTES: usize = 32;
@@ -109,7 +112,7 @@ pub(super) struct OldDatabase {
 impl OldDatabase {
     pub(super) fn save(member: &Member) -> OldDatabase {
         let snap_files = list(&member.launch.data_dir.join("member/snap"));
-        let mut bytes = eventually("a snapshot", || member.connect()?.snapshot());
+        let mut bytes = retry(ELECTION, || member.connect()?.snapshot());
         bytes.truncate(bytes.len() - SHA256_BYTES);
         OldDatabase { bytes, snap_files }
     }

@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 
 use cetera_proto::etcdserverpb as pb;
 use cetera_rng::Rng;
+use cetera_testbed::Cluster;
 
 use super::files::{self, text};
 use super::requests::SHORT_LEASE;
 use super::scenario::{FLAGS, Run};
 use super::state::{self, State};
 use super::workload::Workload;
-use crate::migration::fixture::{Cluster, Implementation, etcd_minor, run};
+use crate::programs::{Implementation, etcd_minor, run};
 
 #[test]
 fn directories_of_older_releases_convert() {
@@ -32,12 +33,11 @@ fn path(minor: u32, extension: &str) -> PathBuf {
 }
 
 fn recover(minor: u32, implementation: Implementation) -> State {
-    let mut cluster = Cluster::new(1, &FLAGS);
+    let mut cluster = Cluster::new(implementation, 1, &FLAGS);
     cluster.set_user("root", "root");
-    let member = &mut cluster.members[0];
+    let member = &cluster[0];
     run(Path::new("tar"), &["-xf", text(&path(minor, "tar.gz")), "-C", text(&files::root(member))]).expect("unpacked");
-    member.start(implementation);
-    member.await_ready();
+    member.start().await_ready();
     // The lease may have expired, or may never have existed.
     let _ = member.client().call::<()>("Lease/LeaseRevoke", &pb::LeaseRevokeRequest { id: SHORT_LEASE });
     State::read(member)
@@ -46,7 +46,8 @@ fn recover(minor: u32, implementation: Implementation) -> State {
 /// Writes the archive and the state of a run. Returns whether the run is worth keeping.
 fn record(minor: u32, seed: u64) -> bool {
     let flags = [&FLAGS[..], &["--snapshot-count=250"]].concat();
-    let mut etcd = Run::start(Cluster::new(2, &flags), Rng::new(seed), Workload::new(minor, true), false);
+    let mut etcd =
+        Run::start(Cluster::new(Implementation::Etcd, 2, &flags), Rng::new(seed), Workload::new(minor, true), false);
     etcd.send(280);
     etcd.save_databases();
     etcd.send(40);
@@ -54,7 +55,7 @@ fn record(minor: u32, seed: u64) -> bool {
     etcd.cluster.remove(1);
     etcd.voters.pop();
     etcd.kill_under_load(false);
-    let (root, packed) = (files::root(&etcd.cluster.members[0]), etcd.cluster.dir.path().join("packed"));
+    let (root, packed) = (files::root(&etcd.cluster[0]), etcd.cluster.dir.path().join("packed"));
     std::fs::create_dir(&packed).expect("a directory");
     files::copy(&root.join("data"), &packed);
     let archive = path(minor, "tar.gz");

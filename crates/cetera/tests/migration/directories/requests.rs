@@ -4,9 +4,8 @@ use bytes::Bytes;
 use cetera_proto::authpb::{Permission, UserAddOptions};
 use cetera_proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::Request};
 use cetera_rng::Rng;
+use cetera_testbed::Client;
 use cetera_testbed::calls::Status;
-
-use crate::migration::fixture::Client;
 
 /// The only lease whose TTL is short enough to expire.
 pub(super) const SHORT_LEASE: i64 = 9;

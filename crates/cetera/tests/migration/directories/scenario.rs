@@ -6,12 +6,13 @@ mod membership;
 use cetera_proto::authpb::Permission;
 use cetera_proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
 use cetera_rng::Rng;
+use cetera_testbed::{Cluster, Member};
 use tokio::net::TcpSocket;
 
-use super::files::{self, OldDatabase, text};
+use super::files::{self, OldDatabase};
 use super::requests::{PASSWORDS, ROLES, USERS};
 use super::workload::{Session, Workload};
-use crate::migration::fixture::{Cluster, Implementation::Etcd, Member, etcdutl};
+use crate::programs::Implementation::Etcd;
 
 /// The flags of both implementations. The short timeouts make elections cheap.
 pub(super) const FLAGS: [&str; 4] =
@@ -38,7 +39,7 @@ impl Run {
         let (tuning, size) = (tuning(&mut rng, minor), if rng.chance(60) { 3 } else { 1 });
         let flags: Vec<&str> = FLAGS.into_iter().chain(tuning.iter().map(String::as_str)).collect();
         let (has_auth, has_wal_dir) = (rng.chance(70), rng.chance(25));
-        let mut run = Run::start(Cluster::new(size, &flags), rng, Workload::new(minor, has_auth), has_wal_dir);
+        let mut run = Run::start(Cluster::new(Etcd, size, &flags), rng, Workload::new(minor, has_auth), has_wal_dir);
         if run.rng.chance(20) {
             run.send(60);
             run.restore(&flags);
@@ -61,7 +62,7 @@ impl Run {
         }
         if run.voters.len() > 2 && run.rng.chance(25) {
             let follower = run.follower();
-            run.cluster.members[follower].kill();
+            run.cluster[follower].kill();
             run.workload.note("end: a member is far behind");
         }
         run.send(50);
@@ -72,7 +73,7 @@ impl Run {
             run.stop()
         }
         // Automatic compaction would change the state after recovery.
-        run.cluster.members.iter_mut().for_each(|member| member.launch.flags.retain(|flag| !tuning.contains(flag)));
+        run.cluster.iter_mut().for_each(|member| member.launch.flags.retain(|flag| !tuning.contains(flag)));
         run
     }
 
@@ -82,7 +83,7 @@ impl Run {
             socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
             socket
         });
-        let voters = (0..cluster.members.len()).collect();
+        let voters = (0..cluster.len()).collect();
         let mut run =
             Run { cluster, rng, workload, voters, learner: None, has_wal_dir, old_databases: Vec::new(), absent };
         run.cluster.set_user("root", "root");
@@ -96,7 +97,7 @@ impl Run {
 
     /// Returns the current members.
     pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
-        self.voters.iter().chain(&self.learner).map(|&index| &self.cluster.members[index])
+        self.voters.iter().chain(&self.learner).map(|&index| &self.cluster[index])
     }
 
     /// Sends `count` random requests, one at a time.
@@ -107,12 +108,12 @@ impl Run {
     }
 
     pub(super) fn save_databases(&mut self) {
-        self.old_databases = self.cluster.members.iter().map(OldDatabase::save).collect();
+        self.old_databases = self.cluster.iter().map(OldDatabase::save).collect();
     }
 
     fn addresses(&self) -> Vec<String> {
-        let voters = self.voters.iter().map(|&index| &self.cluster.members[index]);
-        voters.filter(|member| member.server.is_some()).map(|member| member.launch.place.client.clone()).collect()
+        let voters = self.voters.iter().map(|&index| &self.cluster[index]);
+        voters.filter(|member| member.is_running()).map(|member| member.launch.place.client.clone()).collect()
     }
 
     fn follower(&self) -> usize {
@@ -121,26 +122,26 @@ impl Run {
     }
 
     fn wal_dir_flag(&self, index: usize) -> Option<String> {
-        self.has_wal_dir.then(|| format!("--wal-dir={}/wal", files::root(&self.cluster.members[index]).display()))
+        self.has_wal_dir.then(|| format!("--wal-dir={}/wal", files::root(&self.cluster[index]).display()))
     }
 
     fn start_members(&mut self, indexes: &[usize]) {
         for &index in indexes {
             let flag = self.wal_dir_flag(index);
-            let member = &mut self.cluster.members[index];
+            let member = &mut self.cluster[index];
             if let Some(flag) = flag.filter(|flag| !member.launch.flags.contains(flag)) {
                 member.launch.flags.push(flag);
                 self.workload.note("start: --wal-dir");
             }
-            member.start(Etcd);
+            member.start_as(Etcd);
         }
-        indexes.iter().for_each(|&index| self.cluster.members[index].await_ready());
+        indexes.iter().for_each(|&index| _ = self.cluster[index].await_ready());
     }
 
     fn enable_auth(&self) {
         let root = || "root".to_owned();
         let add = pb::AuthUserAddRequest { name: root(), password: root(), ..Default::default() };
-        self.cluster.on_leader("auth", |client| {
+        self.cluster.despite_elections(|client| {
             // These fail if an earlier attempt got this far. Enabling auth checks their effect.
             let _ = client.call::<()>("Auth/UserAdd", &add);
             let _ =
@@ -151,7 +152,7 @@ impl Run {
 
     /// Adds a user that may access about half of the keys, until the workload changes that.
     fn add_user(&self) {
-        let client = self.cluster.members[0].client();
+        let client = self.cluster.despite_elections(|client| Ok(client.clone()));
         let [user, role, password] = [USERS[0], ROLES[0], PASSWORDS[0]].map(String::from);
         let perm = Some(Permission { perm_type: 2, key: "ka".into(), range_end: "kh".into() });
         let add = pb::AuthUserAddRequest { name: user.clone(), password, ..Default::default() };
@@ -165,20 +166,15 @@ impl Run {
 
     /// Replaces the cluster with one that the stock `etcdutl` restores from its snapshot.
     fn restore(&mut self, flags: &[&str]) {
-        let restored = Cluster::new(self.voters.len(), flags);
+        let restored = Cluster::new(Etcd, self.voters.len(), flags);
         let file = restored.dir.path().join("snapshot.db");
-        let snapshot = self.cluster.on_leader("a snapshot", |client| client.get("any").and_then(|_| client.snapshot()));
+        let snapshot = self.cluster.despite_elections(|client| client.get("any").and_then(|_| client.snapshot()));
         std::fs::write(&file, snapshot).expect("written");
         self.cluster = restored;
         self.cluster.set_user("root", "root");
         let bump: &[&str] = if self.rng.coin() { &["--bump-revision=1000", "--mark-compacted"] } else { &[] };
-        for (index, member) in self.cluster.members.iter().enumerate() {
-            let (launch, url, wal_dir) = (&member.launch, member.peer_url(), self.wal_dir_flag(index));
-            let mut arguments = vec!["snapshot", "restore", text(&file), "--data-dir", text(&launch.data_dir)];
-            arguments.extend(["--name", member.name(), "--initial-advertise-peer-urls", &url]);
-            arguments.extend(["--initial-cluster", &launch.place.cluster].iter().chain(bump));
-            arguments.extend(wal_dir.as_deref());
-            etcdutl(&arguments).expect("restored");
+        for (index, member) in self.cluster.iter().enumerate() {
+            member.restore(Etcd.restore(&file).args(bump).args(self.wal_dir_flag(index)));
         }
         self.start_members(&self.voters.clone());
         self.workload.note("start: restored snapshot");
@@ -190,7 +186,7 @@ impl Run {
             return self.crash();
         }
         let follower = self.follower();
-        self.cluster.members[follower].kill();
+        self.cluster[follower].kill();
         self.send(50);
         if self.workload.minor == 5 {
             // 3.5 always keeps 5,000 entries behind a snapshot, except after a restart.
@@ -201,7 +197,7 @@ impl Run {
 
     /// Kills and restarts all running members.
     fn crash(&mut self) {
-        let is_running = |index: &usize| self.cluster.members[*index].server.is_some();
+        let is_running = |index: &usize| self.cluster[*index].is_running();
         let running: Vec<usize> = self.voters.iter().copied().chain(self.learner).filter(is_running).collect();
         self.load_until_killed(false);
         self.start_members(&running);
@@ -209,7 +205,7 @@ impl Run {
     }
 
     fn defragment(&mut self) {
-        self.cluster.on_leader("defragmentation", |client| client.call::<()>("Maintenance/Defragment", &()));
+        self.cluster.despite_elections(|client| client.call::<()>("Maintenance/Defragment", &()));
         self.workload.note("maintenance: defragmentation");
     }
 
@@ -217,14 +213,14 @@ impl Run {
     fn fill_segment(&mut self) {
         let request =
             pb::PutRequest { key: "k".into(), value: vec![1; 1_400_000].into(), lease: 404, ..Default::default() };
-        let client = self.cluster.members[self.cluster.leader()].client();
+        let client = self.cluster.despite_elections(|client| Ok(client.clone()));
         (0..48).for_each(|_| drop(client.call::<()>("KV/Put", &request)));
     }
 
     fn raise_alarm(&mut self) {
         let (member_id, alarm) = (self.cluster.id(self.voters[0]), pb::AlarmType::Nospace.into());
         let request = pb::AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
-        self.cluster.on_leader("the alarm", |client| client.call::<()>("Maintenance/Alarm", &request));
+        self.cluster.despite_elections(|client| client.call::<()>("Maintenance/Alarm", &request));
     }
 }
 

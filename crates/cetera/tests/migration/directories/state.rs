@@ -7,10 +7,11 @@ use cetera_bolt::file::Database;
 use cetera_bolt::schema::{Records, Tables};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::mvccpb::KeyValue;
+use cetera_testbed::Member;
 use cetera_testbed::calls::Status;
+use cetera_testbed::cluster::ELECTION;
+use cetera_testbed::wait::retry;
 use prost::Message as _;
-
-use crate::migration::fixture::{Member, eventually};
 
 pub(super) struct State {
     /// One fact per line.
@@ -24,7 +25,7 @@ pub(super) struct State {
 impl State {
     /// Reads the state of a voter in an idle cluster, once its compactions have finished.
     pub(super) fn read(member: &Member) -> State {
-        eventually(&format!("the state of {}", member.name()), || read(member))
+        retry(&[ELECTION, &["a compaction is still running"]].concat(), || read(member))
     }
 
     pub(super) fn situations(&self) -> Vec<&'static str> {

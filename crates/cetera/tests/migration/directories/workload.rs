@@ -9,11 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use cetera_rng::Rng;
+use cetera_testbed::Client;
 use cetera_testbed::calls::Status;
 
 use super::requests::{PASSWORDS, Requests, USERS};
 use super::state::State;
-use crate::migration::fixture::{Client, Implementation};
+use crate::programs::Implementation;
 
 /// Keys with this prefix are written once, and sort before every range that is deleted.
 const PERMANENT: &str = "ack/";

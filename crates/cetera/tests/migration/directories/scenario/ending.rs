@@ -3,17 +3,17 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::{Client, Member};
 
 use super::{Run, Session, files};
-use crate::migration::fixture::{Client, Member};
 
 const LOAD_THREADS: usize = 4;
 
 impl Run {
     pub(super) fn stop(&mut self) {
         let leader = self.cluster.leader();
-        let order = (0..self.cluster.members.len()).filter(|&index| index != leader).chain([leader]);
-        order.for_each(|index| self.cluster.members[index].stop());
+        let order = (0..self.cluster.len()).filter(|&index| index != leader).chain([leader]);
+        order.for_each(|index| self.cluster[index].stop());
         self.workload.note("end: clean stop");
         self.inspect(false);
     }
@@ -32,7 +32,7 @@ impl Run {
     /// Kills the members in random order while clients send requests.
     pub(super) fn load_until_killed(&mut self, changes_learners: bool) {
         let (addresses, sent, is_over) = (self.addresses(), AtomicU64::new(0), AtomicBool::new(false));
-        let admin = changes_learners.then(|| self.cluster.members[self.cluster.leader()].client());
+        let admin = changes_learners.then(|| self.cluster.despite_elections(|client| Ok(client.clone())));
         let urls = self.absent.each_ref().map(|socket| format!("http://{}", socket.local_addr().expect("bound")));
         std::thread::scope(|scope| {
             for _ in 0..LOAD_THREADS {
@@ -59,7 +59,7 @@ impl Run {
             while sent.load(Relaxed) < target {
                 std::thread::sleep(std::time::Duration::from_millis(1));
             }
-            let mut members: Vec<&mut Member> = self.cluster.members.iter_mut().collect();
+            let mut members: Vec<&Member> = self.cluster.iter().collect();
             self.rng.shuffle(&mut members);
             members.into_iter().for_each(Member::kill);
             is_over.store(true, Relaxed);
@@ -73,7 +73,7 @@ impl Run {
             ("saved snapshot", "maintenance: snapshot file"),
         ];
         for &index in self.voters.iter().chain(&self.learner) {
-            let member = &self.cluster.members[index];
+            let member = &self.cluster[index];
             let tear = (may_tear && self.rng.chance(20)).then_some(&mut self.rng);
             files::inspect(member, tear).into_iter().for_each(|situation| self.workload.note(situation));
             let log = std::fs::read_to_string(&member.launch.log).unwrap_or_default();

@@ -1,7 +1,9 @@
 //! Changes the membership of a run's cluster.
 
+use cetera_testbed::cluster::ELECTION;
+use cetera_testbed::wait::retry;
+
 use super::Run;
-use crate::migration::fixture::until;
 
 impl Run {
     pub(super) fn change_membership(&mut self) {
@@ -32,11 +34,9 @@ impl Run {
         };
         self.workload.note(situation);
         // The quorum that recovers must agree on the voters. Another entry makes each one persist its commit index.
+        self.cluster.settle();
         for &index in &self.voters {
-            until("the membership change to spread", || {
-                let Ok(client) = self.cluster.members[index].connect() else { return false };
-                client.get("any").and_then(|_| client.call::<()>("Maintenance/Alarm", &())).is_ok()
-            });
+            retry(ELECTION, || self.cluster[index].connect()?.call::<()>("Maintenance/Alarm", &()));
         }
     }
 

@@ -1,19 +1,13 @@
-//! Runs clusters whose members are etcd or Cetera processes on loopback.
-//!
-//! The API is blocking. A server is killed when it is dropped, and also when the thread that started it ends.
+//! Locates and runs the programs under test.
 
-mod client;
-mod cluster;
-mod member;
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "the migration tests need Linux"))]
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-pub(crate) use cetera_testbed::etcd::etcd_program;
-pub(crate) use cetera_testbed::wait::{eventually, until};
-pub(crate) use client::Client;
-pub(crate) use cluster::Cluster;
-pub(crate) use member::Member;
+use cetera_testbed::etcd::etcd_program;
+
+pub(crate) const CETERA: &str = env!("CARGO_BIN_EXE_cetera");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Implementation {
@@ -26,8 +20,24 @@ impl Implementation {
     pub(crate) fn program(self) -> PathBuf {
         match self {
             Self::Etcd => etcd_program("etcd"),
-            Self::Cetera => std::env::var_os("CETERA_SERVER").unwrap_or(env!("CARGO_BIN_EXE_cetera").into()).into(),
+            Self::Cetera => std::env::var_os("CETERA_SERVER").unwrap_or(CETERA.into()).into(),
         }
+    }
+
+    /// Returns this implementation's `snapshot restore` command, for `Member::restore`.
+    pub(crate) fn restore(self, snapshot: impl AsRef<Path>) -> Command {
+        let (mut command, subcommand) = match self {
+            Self::Etcd => (Command::new(etcd_program("etcdutl")), None),
+            Self::Cetera => (Command::new(self.program()), Some("util")),
+        };
+        command.args(subcommand).args(["snapshot", "restore"]).arg(snapshot.as_ref());
+        command
+    }
+}
+
+impl From<Implementation> for PathBuf {
+    fn from(implementation: Implementation) -> PathBuf {
+        implementation.program()
     }
 }
 
@@ -45,9 +55,4 @@ pub(crate) fn run(program: &Path, arguments: &[&str]) -> Result<String, String> 
 /// Runs the `cetera` command.
 pub(crate) fn cetera(arguments: &[&str]) -> Result<String, String> {
     run(&Implementation::Cetera.program(), arguments)
-}
-
-/// Runs the stock `etcdutl`.
-pub(crate) fn etcdutl(arguments: &[&str]) -> Result<String, String> {
-    run(&etcd_program("etcdutl"), arguments)
 }
