@@ -202,11 +202,13 @@ fn an_unknown_ca_error_names_the_flag_and_the_fix() {
     );
     for (arguments, flag) in [
         (&["snapshot", "save", "file"][..], "--cacert"),
-        (&["watch", "k", "--dial-timeout=6s"], "--cacert"),
+        (&["watch", "k"], "--cacert"),
         (&["make-mirror", &url, &trusted], "--dest-cacert"),
     ] {
         let mut command = Command::new(CETERA);
         command.args(["ctl", "--endpoints", &url]).args(arguments).env("SSL_CERT_FILE", certificate("own.ca"));
+        // On a busy machine, reading the system's CAs can outlast the dial timeout.
+        command.env("SSL_CERT_DIR", dir.path().join("none"));
         let output = run(&mut command, dir.path()).1;
         assert!(output.contains(&format!("unknown authority; set {flag} to")), "{arguments:?}: {output}");
     }
