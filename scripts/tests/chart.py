@@ -15,7 +15,7 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "packaging/helm/cetera"
-RELEASED = ROOT / "crates/cetera/tests/released/c906508c"
+RELEASED = ROOT / "crates/cetera/tests/released"
 RUNBOOKS = "docs/operations/alerts.md"
 Object = dict[str, Any]
 
@@ -354,7 +354,10 @@ def leaves(values: Object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, An
 class Released(unittest.TestCase):
     """Checks that the chart values of the last release keep working."""
 
-    values: Object = yaml.safe_load((RELEASED / "values.yaml").read_text())
+    release = RELEASED / "5e7ed1af"
+
+    def setUp(self) -> None:
+        self.values: Object = yaml.safe_load((self.release / "values.yaml").read_text())
 
     def test_the_released_values_render(self) -> None:
         self.assertEqual(render(OWN_CERTIFICATE, values=self.values)[0]["metadata"]["namespace"], "ns")
@@ -363,13 +366,13 @@ class Released(unittest.TestCase):
         """`helm upgrade --reuse-values` renders with the earlier chart's defaults."""
         with tempfile.TemporaryDirectory() as directory:
             chart = Path(shutil.copytree(CHART, Path(directory) / "cetera"))
-            shutil.copy(RELEASED / "values.yaml", chart)
+            shutil.copy(self.release / "values.yaml", chart)
             members = find(list(yaml.safe_load_all(helm("template", "cetera", chart=chart))), "StatefulSet")["spec"]
         labels = {"name": "cetera", "instance": "cetera", "component": "member"}
         self.assertEqual(members["selector"]["matchLabels"], {f"app.kubernetes.io/{it}": labels[it] for it in labels})
 
     def test_the_schema_accepts_what_it_did(self) -> None:
-        then, now = (dict(leaves(json.loads((at / "values.schema.json").read_text()))) for at in (RELEASED, CHART))
+        then, now = (dict(leaves(json.loads((at / "values.schema.json").read_text()))) for at in (self.release, CHART))
         for path, rule in then.items():
             keyword = path.rpartition(".")[2]
             with self.subTest(path):
@@ -378,6 +381,12 @@ class Released(unittest.TestCase):
                     self.assertLessEqual(old, new)
                 elif keyword != "description" and path in now:
                     self.assertEqual(rule, now[path])
+
+
+class FirstRelease(Released):
+    """Checks the same for version 0.1.0 of the chart, and that each of its values still has an effect."""
+
+    release = RELEASED / "c906508c"
 
     def test_every_value_has_an_effect(self) -> None:
         special = {

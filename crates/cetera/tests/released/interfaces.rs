@@ -1,4 +1,4 @@
-//! Checks the commands, flags, routes, metrics and formats of commit c906508c, which `make-c906508c` recorded.
+//! Checks the commands, flags, routes, metrics and formats of the releases that `make-deployment` recorded.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -13,6 +13,19 @@ use cetera_testbed::wait::{TIMEOUT, eventually};
 
 use super::{CETERA, THREE, assert_says, prepare, start, unpack};
 use crate::ctl::Ctl as _;
+
+const RELEASES: [&str; 2] = ["c906508c", "5e7ed1af"];
+
+fn recorded(release: &str, list: &str) -> String {
+    let path = format!("{}/tests/released/{release}/{list}.txt", env!("CARGO_MANIFEST_DIR"));
+    let text = std::fs::read_to_string(&path).expect("a recorded list");
+    assert!(!text.is_empty(), "{path} is empty");
+    text
+}
+
+fn recorded_by_all(list: &str) -> String {
+    RELEASES.map(|release| recorded(release, list)).concat()
+}
 
 fn cetera<'a>(directory: &Path, words: impl IntoIterator<Item = &'a str>) -> Output {
     Command::new(CETERA).args(words).current_dir(directory).stdin(Stdio::null()).output().expect("the binary runs")
@@ -33,7 +46,7 @@ fn by_command(list: &str) -> Vec<(&str, Vec<&str>)> {
 
 #[test]
 fn the_server_accepts_every_flag() {
-    for flag in include_str!("c906508c/flags.txt").lines() {
+    for flag in recorded_by_all("flags").lines() {
         assert_eq!(Values::defaults().parse(&[flag.into()], &mut Vec::new()), Ok(()), "{flag}");
     }
 }
@@ -42,7 +55,7 @@ fn the_server_accepts_every_flag() {
 #[test]
 fn every_command_has_its_subcommands_and_flags() {
     let here = Path::new(".");
-    for (command, entries) in by_command(include_str!("c906508c/commands.txt")) {
+    for (command, entries) in by_command(&recorded_by_all("commands")) {
         let output = cetera(here, command.split(' ').chain(["--help"]));
         let mut help = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if command == "ctl options" {
@@ -62,7 +75,7 @@ fn every_command_has_its_subcommands_and_flags() {
 
 #[test]
 fn every_grpc_method_has_its_number_and_kind() {
-    for line in include_str!("c906508c/methods.txt").lines() {
+    for line in recorded_by_all("methods").lines() {
         let method = line.split(' ').nth(1).and_then(cetera_proto::services::method);
         let now = method.map(|method| format!("{} {} {:?}", method.id as u8, method.path, method.kind));
         assert_eq!(now.as_deref(), Some(line));
@@ -72,7 +85,11 @@ fn every_grpc_method_has_its_number_and_kind() {
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_deployment_keeps_its_data_routes_metrics_and_output() {
-    let (_lock, folder) = unpack("c906508c/data");
+    RELEASES.into_iter().for_each(upgrade);
+}
+
+fn upgrade(release: &str) {
+    let (_lock, folder) = unpack(&format!("{release}/data"));
     let directory = folder.path();
     let work = directory.display().to_string();
     let export = std::fs::read_to_string(directory.join("export.jsonl")).expect("an export");
@@ -88,6 +105,7 @@ fn a_deployment_keeps_its_data_routes_metrics_and_output() {
         "--backup-interval=500ms",
         "--metrics=extensive",
         "--memory-limit=1GiB",
+        if recorded(release, "flags").contains("--compression=") { "--compression=on" } else { "--compression=off" },
     ];
     let members = start(directory, THREE, &flags);
     let second = prepare(directory, &["migrating"], 4, &[]);
@@ -95,16 +113,16 @@ fn a_deployment_keeps_its_data_routes_metrics_and_output() {
     let mut proxy = Command::new(CETERA);
     proxy.args(["grpc-proxy", "start", "--endpoints=127.0.77.1:24379", "--listen-addr=127.0.77.5:24379"]);
     let _proxy = Guarded(proxy.current_dir(directory).stdin(Stdio::null()).spawn().expect("the binary runs"));
-    assert_says(&members[0], include_str!("c906508c/answers.txt"));
+    assert_says(&members[0], &recorded(release, "answers"));
     assert!(migrating.ok(&["get", "during"]).contains("the migration"));
     migrating.ok(&["import", &format!("{work}/export.jsonl")]);
     assert_eq!(migrating.ok(&["get", "app/1"]), "app/1\nround 2\n");
     members[0].ok(&["lease", "grant", "60"]);
     members[0].ok(&["put", "app/1", "after the upgrade"]);
 
-    assert_routes();
-    assert_metrics();
-    for (command, fields) in by_command(include_str!("c906508c/fields.txt")) {
+    assert_routes(&recorded(release, "routes"));
+    assert_metrics(&recorded(release, "metrics"));
+    for (command, fields) in by_command(&recorded(release, "fields")) {
         let command = command.replace("WORK", &work);
         eventually(&command, || {
             let text = String::from_utf8_lossy(&cetera(directory, command.split(' ')).stdout).into_owned();
@@ -116,7 +134,7 @@ fn a_deployment_keeps_its_data_routes_metrics_and_output() {
     }
 }
 
-fn assert_routes() {
+fn assert_routes(routes: &str) {
     let status = |address: &str, path: &str| -> io::Result<String> {
         let (mut socket, mut line) = (TcpStream::connect(address)?, String::new());
         socket.set_read_timeout(Some(TIMEOUT))?;
@@ -124,7 +142,7 @@ fn assert_routes() {
         BufReader::new(socket).read_line(&mut line)?;
         Ok(line)
     };
-    for line in include_str!("c906508c/routes.txt").lines() {
+    for line in routes.lines() {
         let words: Vec<_> = line.split(' ').collect();
         eventually(line, || match status(words[0], words[1]) {
             Ok(now) if now.split(' ').nth(1) == Some(words[2]) => Ok(()),
@@ -133,9 +151,8 @@ fn assert_routes() {
     }
 }
 
-fn assert_metrics() {
-    let (rare, mut missing): (BTreeSet<_>, BTreeSet<_>) =
-        include_str!("c906508c/metrics.txt").lines().partition(|line| line.ends_with(" rare"));
+fn assert_metrics(metrics: &str) {
+    let (rare, mut missing): (BTreeSet<_>, BTreeSet<_>) = metrics.lines().partition(|line| line.ends_with(" rare"));
     eventually("the released metrics", || {
         for (n, path) in [(1, "/metrics"), (2, "/metrics"), (3, "/metrics"), (4, "/metrics"), (5, "/proxy/metrics")] {
             let page = http_get(&format!("127.0.77.{n}:24379"), path).map_err(|error| error.to_string())?;
