@@ -6,6 +6,9 @@ Usage: scripts/signatures.py RELEASED_DIR CURRENT_DIR
 Each directory contains the rustdoc JSON of all library crates. This check complements cargo-semver-checks, which
 neither compares types nor follows re-exports between crates. A type is identified by a public path that both versions
 have, so it can move or be renamed as long as its old paths remain.
+
+A more general signature is also a change, and so is another implementation of a generic trait. The compiler infers
+types from the only candidate, so both can break a call such as `register(name.as_ref())`.
 """
 
 import gc
@@ -17,13 +20,15 @@ from typing import Any
 
 Json = Any
 Key = tuple[str, ...]  # The kind of an item and the path of its definition, which may be private.
+Family = tuple[str, str]  # A type and a generic trait, both without their arguments.
 Scope = dict[str, str]  # Replacements for `Self` and for the names of generic parameters.
 
-# Items whose new signature accepts every program that the released one did, each with that new signature.
-COMPATIBLE: dict[str, str] = {}
 # Traits that programs cannot use as bounds, or that cargo-semver-checks covers.
 IGNORED_TRAITS = ("Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin", "UnwindSafe")
 UNNAMEABLE = "private "
+# Generic traits that other crates' types are assumed to implement already.
+COMPARISONS = ("PartialEq", "PartialOrd")
+OPERATORS = (("core", "ops", "arith"), ("core", "ops", "bit"))
 
 
 def tagged(value: Json) -> tuple[str, Json]:
@@ -241,13 +246,51 @@ class Printer:
                 for path, signature in self.signatures(f"{owner}::{item['name']}", item, scope):
                     yield path, f"{generics} {signature}".strip()
 
+    def generic_impl(self, impl: Json) -> Iterator[tuple[Family | None, str]]:
+        """Yields a trait impl with its family, which is `None` for a comparison of another crate's type."""
+        trait, owner = impl["trait"], impl["for"]
+        if not trait or impl["blanket_impl"] or impl["is_synthetic"]:
+            return
+        _, scope = self.generics(impl["generics"], {})
+        scope["Self"] = self.text(owner, scope)
+        text, trait_key = f"<{scope['Self']} as {self.path(trait, scope)}>", self.crate.key(trait["id"])
+        # Rustdoc omits a default argument, as in `PartialEq<Self>`.
+        is_generic = trait["args"] or trait_key[-1] in COMPARISONS or trait_key[1:4] in OPERATORS
+        if not is_generic or UNNAMEABLE in self.name(trait_key):
+            return
+        while "borrowed_ref" in owner:
+            owner = owner["borrowed_ref"]["type"]
+        key = self.version.resolve(self.crate.key(owner["resolved_path"]["id"])) if "resolved_path" in owner else None
+        if key and key[1] in self.version.crates:
+            if key in self.names:
+                yield (self.names[key], self.name(trait_key)), text
+        elif trait_key[-1] in COMPARISONS:
+            yield None, text
+
+
+def type_names(version: Version, shared: list[tuple[str, str]]) -> dict[Key, str]:
+    """Names each item after the first of the `shared` paths that reaches it."""
+    return {version.exports[export]: export[0] for export in reversed(shared)}
+
+
+def impls(version: Version, names: dict[Key, str]) -> Iterator[tuple[Printer, Json]]:
+    for crate in version.crates.values():
+        printer = Printer(version, names, crate)
+        for item in crate.index.values():
+            if item["crate_id"] == 0 and "impl" in item["inner"]:
+                yield printer, item["inner"]["impl"]
+
+
+def generic_impls(version: Version, shared: list[tuple[str, str]]) -> set[tuple[Family | None, str]]:
+    """Returns the implementations of generic traits for the types that are reachable through the `shared` paths."""
+    found = impls(version, type_names(version, shared))
+    return {each for printer, impl in found for each in printer.generic_impl(impl)}
+
 
 def signatures(version: Version, shared: list[tuple[str, str]]) -> dict[str, str]:
     """Returns the signature of each item that is reachable through the `shared` paths."""
-    names: dict[Key, str] = {}
+    names = type_names(version, shared)
     found = {}
-    for export in shared:
-        names.setdefault(version.exports[export], export[0])
     for export in shared:
         key = version.exports[export]
         if key[0] != "module":
@@ -257,11 +300,8 @@ def signatures(version: Version, shared: list[tuple[str, str]]) -> dict[str, str
         if key in version.items:
             crate, item = version.items[key]
             found.update(Printer(version, names, crate).signatures(path, item, {}))
-    for crate in version.crates.values():
-        printer = Printer(version, names, crate)
-        for item in crate.index.values():
-            if item["crate_id"] == 0 and "impl" in item["inner"]:
-                found.update(printer.impl(item["inner"]["impl"]))
+    for printer, impl in impls(version, names):
+        found.update(printer.impl(impl))
     return found
 
 
@@ -277,8 +317,12 @@ def differences(released: Version, current: Version) -> Iterator[str]:
     for path, then in sorted(signatures(released, shared).items()):
         if path not in now:
             yield f"{path} was removed"
-        elif now[path] not in (then, COMPATIBLE.get(path)):
+        elif now[path] != then:
             yield f"{path} changed\n    from {then}\n    to   {now[path]}"
+    before = generic_impls(released, shared)
+    families = {None, *(family for family, _ in before)}
+    added = sorted(text for family, text in generic_impls(current, shared) - before if family in families)
+    yield from (f"{text} is another implementation of its trait, which can break type inference" for text in added)
 
 
 def main(released_dir: str, current_dir: str) -> int:
