@@ -10,7 +10,7 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
-use cetera_testbed::wait::eventually;
+use cetera_testbed::wait::retry;
 use cetera_testbed::{Cluster, Member};
 
 use crate::ctl::Ctl as _;
@@ -132,6 +132,7 @@ fn a_member_opens_whole_and_goes_on() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_group_opens_whole_and_goes_on() {
     let (_lock, folder) = unpack("three");
     let members = start(folder.path(), THREE, &[]);
@@ -161,6 +162,7 @@ fn a_restored_member_grows_to_three() {
 
 /// Only m1 has the restored data: the old release let m2 and m3 join without it.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn members_that_joined_without_the_restored_data_are_repaired() {
     let (_lock, folder) = unpack("diverged");
     let members = start_as_root(folder.path(), THREE);
@@ -216,7 +218,7 @@ fn an_archive_is_continued() {
     ];
     let members = start(folder.path(), &["a1", "a2", "a3"], &flags);
     members[0].ok(&["put", "after", "the upgrade"]);
-    eventually("the write to be restorable", || {
+    retry(&["cannot restore revision 3"], || {
         backup(&["restore", "--timeline=1", "--to-revision=3", "--output=latest.db"])
     });
     let keys = cetera(&["ctl", "export", "", "--snapshot", "latest.db"]).expect("an export");

@@ -14,6 +14,7 @@ async fn start() -> (Server, Client, Gate) {
 }
 
 #[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn a_write_is_visible_after_waiting_for_its_revision() {
     let (_server, client, gate) = start().await;
     for i in 0..1500 {

@@ -31,6 +31,7 @@ fn put(index: u64) -> WalEntry {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_long_log_is_replayed_in_bounded_memory() {
     let dir = tempfile::tempdir().expect("a place for files");
     let vfs: Arc<dyn Vfs> = Arc::new(RealVfs);

@@ -248,6 +248,7 @@ mod tests {
 
     ///
     #[test]
+    #[ignore = "slow: run ./scripts/test --all"]
     fn each_method_signs_and_verifies() {
         let files = Files(tempfile::tempdir().expect("a directory"));
         for (name, method) in SignMethod::ALL {

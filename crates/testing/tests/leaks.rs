@@ -1,5 +1,7 @@
 //! What is left of servers that are gone: nothing. The one test of this process, which counts all that is there.
 
+#![cfg(target_os = "linux")]
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicIsize, Ordering};
 

@@ -2,6 +2,7 @@
 
 mod console;
 mod gateway;
+#[cfg(target_os = "linux")]
 mod guest;
 mod server;
 mod users;

@@ -168,6 +168,7 @@ impl Store for Interleaved<'_> {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn two_members_can_prune_at_once_from_stale_catalogs() {
     for seed in 100..116 {
         let rng = &mut Rng::new(seed);

@@ -39,6 +39,7 @@ fn snapshot(keys: u64, changes: i64) -> (Vec<u8>, u64) {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn live_keys_are_counted_under_any_memory_limit() {
     let (file, live) = snapshot(3_000, 9_000);
     let database = Database::open(&file[..]).unwrap();
@@ -71,6 +72,7 @@ fn the_checksum_is_verified_if_present() {
 
 /// D-13.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn long_names_and_large_tables_are_read_back() {
     let permission = Permission { key: vec![b'k'; 1 << 20].into(), ..Permission::default() };
     let role =

@@ -25,6 +25,7 @@ use crate::programs::Implementation;
 const JOBS: [(&str, u64); 3] = [("a", 1), ("b", 1), ("c", 2)];
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn cetera() -> Outcome {
     Runtime::new()?.block_on(every_run_is_recorded_once(Implementation::Cetera))
 }

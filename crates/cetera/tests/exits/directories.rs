@@ -127,6 +127,7 @@ fn restore_does_not_write_inside_its_source() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn interrupted_restore_lists_the_files_to_delete() {
     let site = site_with_snapshot();
     let restore = "$CETERA util snapshot restore saved.db --data-dir d --wal-dir w";

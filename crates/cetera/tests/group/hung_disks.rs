@@ -100,6 +100,7 @@ fn a_sole_member_serves_renewals_and_reads_while_its_disk_hangs() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_recovers() {
     let dir = tempfile::tempdir().expect("a directory");
     let cluster = start(&["one", "two", "three"]);
@@ -138,6 +139,7 @@ fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_rec
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn an_idle_follower_with_a_hung_disk_is_not_ready() {
     let cluster = start(&["one", "two", "three"]);
     let hung = &cluster[(cluster.leader() + 1) % 3];

@@ -16,6 +16,7 @@ fn json(member: &Member, arguments: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn a_writer_a_lister_and_a_watch_leak_are_found_and_contained() {
     let cluster = three(&["--bcrypt-cost=4"]);
     cluster.start_all().settle();
@@ -101,6 +102,7 @@ async fn a_writer_a_lister_and_a_watch_leak_are_found_and_contained() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_prefix_limit_survives_restarts_and_a_snapshot() {
     let dir = tempfile::tempdir().expect("a directory");
     let (cluster, file) = (three(&["--bcrypt-cost=4"]), dir.path().join("snapshot.db").display().to_string());

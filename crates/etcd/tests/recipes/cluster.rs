@@ -7,7 +7,7 @@ use cetera_etcd::{Client, Compare, Error, Put};
 use cetera_testbed::etcd::etcd_cluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -62,7 +62,9 @@ async fn a_lock_has_one_holder_during_cluster_faults() -> Result<(), Error> {
         });
     }
     let trouble = async {
-        for turn in 0.. {
+        // Each fault can cost a request its timeout, so on a slow machine the workers finish only after the last one.
+        let started = Instant::now();
+        for turn in (0..).take_while(|_| started.elapsed() < Duration::from_secs(20)) {
             let (gate, next) = (&gates[turn % 3], etcd[(turn + 1) % 3].address());
             gate.close();
             let member = etcd.full_client().member_at(next)?.status().await?.header.member_id;
@@ -80,9 +82,13 @@ async fn a_lock_has_one_holder_during_cluster_faults() -> Result<(), Error> {
         }
         Ok::<_, Error>(())
     };
+    tokio::pin!(working);
     tokio::select! {
-        done = soon(working) => done?,
-        failed = trouble => failed?,
+        done = &mut working => done?,
+        ended = trouble => {
+            ended?;
+            soon(working).await?;
+        }
     }
     let number = etcd.full_client().get("/number").await?;
     let number = number.first().map(|kv| kv.value_str().into_owned()).unwrap_or_default();

@@ -154,6 +154,7 @@ fn folders_without_live_keys_are_listed_until_compacted() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn the_names_in_a_listing_grow_with_the_keys_and_are_paged() {
     let (mut store, deep) = (empty_store(1 << 20), vec![b'/'; 200_000]);
     for first in b'a'..=b'z' {

@@ -657,6 +657,7 @@ fn a_few_random_histories_match_the_naive_store() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn random_histories_with_compression_match_the_naive_store() {
     let total = run_all(FIRST_COMPRESSED_SEED..FIRST_COMPRESSED_SEED + 8);
     assert!(![total.moved, total.restarts, total.restarts_in_pass, total.removed_files].contains(&0), "{total:?}");

@@ -79,6 +79,7 @@ fn small_writes_pass_a_bulk_writer_even_from_the_same_address() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_client_that_is_alone_keeps_its_throughput() {
     for (sync_ms, round_trip_ms) in [(1, 0), (5, 1), (50, 1), (2, 100)] {
         for (bytes, concurrency) in [(MEGABYTE, 64), (16 << 10, 500)] {

@@ -9,6 +9,7 @@ use cetera_proto::raftpb::MessageType::MsgVote;
 use crate::group::harness::{Cluster, ELECTION_MS, TICK_MS};
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_killed_leader_is_replaced_long_before_the_election_timeout() {
     for members in [3, 5] {
         let mut within = Vec::new();
@@ -125,6 +126,7 @@ fn slow_disks_are_given_time_to_vote() {
 
 /// Those who stand within a message's way of each other split the votes.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn failover_is_fast_despite_high_latency() {
     for (members, delay_ms) in [(3, 10), (3, 20), (3, 40), (5, 20)] {
         let mut within = Vec::new();

@@ -149,6 +149,7 @@ fn the_log_is_locked() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_start_can_crash_at_any_point() {
     let bound = started(&MemoryVfs::new(), 1, 1);
     // The last one is a wiped member whose WAL directory still holds the old owner file.

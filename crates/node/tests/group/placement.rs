@@ -80,6 +80,7 @@ fn a_manual_transfer_overrides_priorities_until_the_leader_loses_a_link() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_flapping_link_moves_leadership_less_and_less_often() {
     let mut cluster = with_priorities([9, 0, 0]);
     let term = cluster.published(1).term;
@@ -92,6 +93,7 @@ fn a_flapping_link_moves_leadership_less_and_less_often() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_preferred_member_in_a_crash_loop_leads_less_and_less_often() {
     let mut cluster = with_priorities([9, 0, 0]);
     let mut crashes_as_leader = 0;

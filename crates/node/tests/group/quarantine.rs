@@ -122,6 +122,7 @@ fn a_later_repair_keeps_every_earlier_quarantine() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn nothing_replaces_a_state_that_could_not_be_saved() {
     for lags in [false, true] {
         let (mut cluster, leader, faulty) = cluster_with(300);
@@ -142,6 +143,7 @@ fn nothing_replaces_a_state_that_could_not_be_saved() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_power_loss_at_any_point_of_the_quarantine_loses_nothing() {
     let mut ops = 0;
     loop {

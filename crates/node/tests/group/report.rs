@@ -292,6 +292,7 @@ fn a_crashed_divergent_member_does_not_stop_the_others() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn equal_members_never_report_divergence() {
     let mut cluster = Cluster::with_checkpoints(3, 12 << 10);
     let leader = cluster.elect(None);

@@ -196,6 +196,7 @@ fn reused_segments(mut cluster: Cluster, laggard: usize) -> usize {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn received_segments_survive_a_restart_of_either_side() {
     for offsets in [&[0][..], &[1], &[1, 1], &[0, 1, 2]] {
         let (mut cluster, leader, laggard) = with_interrupted_transfer();
@@ -229,6 +230,7 @@ fn a_damaged_kept_segment_is_sent_again() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn segments_found_at_startup_expire_and_yield_to_a_full_disk() {
     for (has_expired, capacity, reused) in [(false, 1 << 30, 3), (true, 1 << 30, 0), (false, 0, 0)] {
         let (mut cluster, _, laggard) = with_interrupted_transfer();

@@ -45,6 +45,7 @@ fn all_garbage_is_reclaimed_when_the_disk_is_nearly_full() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_nearly_full_disk_gets_no_copies_of_records_that_compaction_is_dropping() {
     let mut cluster = Cluster::new(1);
     let only = cluster.elect(None);

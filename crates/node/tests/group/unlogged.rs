@@ -86,6 +86,7 @@ fn live(cluster: &Cluster, at: usize) -> String {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn half_of_a_bulk_deletion_is_ignored_by_a_salvage_and_by_a_restart() {
     // The tombstones exceed the 32 MiB that one apply may keep in memory.
     const KEYS: usize = 34;

@@ -104,6 +104,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: run ./scripts/test --all"]
     fn steady_growth_is_announced_early_and_accurately() {
         for rate in [10, 1_000, 50_000] {
             let full = 1_000_000 / rate;
@@ -115,6 +116,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: run ./scripts/test --all"]
     fn a_finished_import_and_a_compaction_cycle_are_not_trends() {
         let import = forecasts(30_000, |second| second.min(10) * 50_000);
         assert!(import.iter().all(|(second, _)| *second < 45), "{import:?}");

@@ -387,6 +387,7 @@ fn bidirectional_streams_end_cleanly() {
 
 /// Some clients half-close in a separate frame, which may arrive after the response.
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_client_that_ends_its_requests_late_keeps_its_connection() {
     let server = start(1);
     client(async {
@@ -453,6 +454,7 @@ fn unread_calls_do_not_block_other_calls_on_their_connection() {
     server.frontends.stop(Duration::from_secs(5));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn the_listen_backlog_holds_a_burst_of_connections() {
     let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").expect("Linux tells");

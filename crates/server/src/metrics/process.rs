@@ -75,6 +75,7 @@ fn ip_octets(name: &str) -> Option<u64> {
     values.split(' ').nth(at)?.parse().ok()
 }
 
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
     use super::*;

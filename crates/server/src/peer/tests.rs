@@ -285,6 +285,7 @@ fn a_moved_peer_is_dialed_at_its_advertised_address() {
 }
 
 /// The peer's IP address has changed, but neither the log nor its advertised URLs show that.
+#[cfg(target_os = "linux")]
 #[test]
 fn a_moved_peer_is_dialed_at_its_source_address() {
     let mut group = Group::alone(2, Timing::Slow);
@@ -331,6 +332,7 @@ fn malformed_input_closes_only_its_connection() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_member_behind_the_retained_log_is_sent_a_snapshot() {
     let mut group = Group::forgetful(3);
     let laggard = (group.leader() + 1) % 3;

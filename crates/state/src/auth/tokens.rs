@@ -190,6 +190,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: run ./scripts/test --all"]
     fn the_table_is_bounded() {
         let mut tokens = SimpleTokens::new(0);
         for n in 0..TOKENS_MAX + 10 {

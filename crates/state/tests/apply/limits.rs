@@ -42,6 +42,7 @@ fn random_op(random: &mut Random, depth: u32) -> RequestOp {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_transaction_is_rejected_exactly_if_it_would_grow_a_prefix_past_a_limit() {
     const LIMITS: [(&str, i64, i64); 3] = [("/a", 8, 380), ("/a/", 5, 0), ("/a/b/", 0, 110)];
     let mut outcomes = [0; 2];

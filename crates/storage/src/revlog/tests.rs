@@ -136,12 +136,14 @@ fn check_scans(reader: &LogReader, history: &History) {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn appended_records_are_read_back_in_memory() {
     round_trip(Arc::new(MemoryVfs::new()), &dir(), 4 << 10, 300);
     round_trip(Arc::new(MemoryVfs::new()), &dir(), 100 << 10, 900);
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn appended_records_are_read_back_on_disk() {
     let temp = tempfile::tempdir().unwrap();
     round_trip(Arc::new(RealVfs), &temp.path().join("small"), 4 << 10, 300);

@@ -22,6 +22,7 @@ use std::{
 use memmap2::{Advice, MmapOptions, MmapRaw, UncheckedAdvice};
 use rustix::io::Errno;
 
+#[cfg(target_os = "linux")]
 use super::background::DISK;
 use super::{File, Lock, Vfs, closer::close_later, direct::Direct, unreadable};
 

@@ -158,6 +158,8 @@ unsafe fn forward(
     }
 }
 
+// On Apple silicon, a signal from `raise` has the same code as a fault.
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::ExitStatusExt as _;

@@ -28,6 +28,7 @@ fn fill(wal: &mut Wal, count: u64, len: usize) -> Vec<WalEntry> {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn random_histories_survive_overrides_failed_writes_and_power_loss() {
     let (mut saved, mut failures) = (0, 0);
     for seed in 0..30 {

@@ -85,6 +85,7 @@ fn a_member_that_was_removed_while_it_was_down_rejoins_and_keeps_its_data() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_starting_member_is_unready_while_the_cluster_cannot_lose_another() {
     let site = Site::new(3).bootstrap();
     site.hosts[2].kill();
@@ -144,6 +145,7 @@ fn with_auth_a_verified_peer_joins_at_a_new_address() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn one_weak_member_neither_starts_a_cluster_nor_admits_another() {
     let site = with_peer_tls(Site::new(2));
     let plain = |at: usize, spare: usize| {

@@ -1,6 +1,7 @@
 //! Tests volumes that are reverted, arrive late, disappear or come back.
 
 use std::fs;
+#[cfg(target_os = "linux")]
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;

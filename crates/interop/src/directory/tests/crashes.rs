@@ -38,6 +38,7 @@ fn resume(vfs: &MemoryVfs, etcd: &Etcd) -> bool {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_crash_leaves_the_directory_with_exactly_one_server() {
     for (wal_dir, crashes_per_operation) in [(None, 2), (Some(Path::new("/w")), 1)] {
         let etcd = Etcd { wal_dir, ..Etcd::follower() };

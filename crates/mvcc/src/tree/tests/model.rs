@@ -210,6 +210,7 @@ fn small_trees_checked_often() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn larger_trees() {
     for seed in 100..102 {
         run(seed, 15_000, 10_000, 1_009);

@@ -216,6 +216,7 @@ impl Group {
     }
 
     /// Closes the port of a stopped member.
+    #[cfg(target_os = "linux")]
     pub(super) fn abandon(&mut self, at: usize) {
         self.listeners[at] = TcpListener::bind("127.0.0.1:0").expect("a free port");
     }

@@ -120,6 +120,7 @@ fn a_signed_token_must_be_current_only_when_it_joins() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_standby_that_loses_its_access_fails_and_leaves_the_queue() {
     type Change = fn(&mut Harness);
     let changes: [(Change, Error); 5] = [

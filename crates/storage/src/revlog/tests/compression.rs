@@ -44,6 +44,7 @@ fn rewrite(log: &mut RevLog, history: &mut History, by_location: bool) -> usize 
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn random_histories_survive_rewrites_restarts_and_changes_of_the_setting() {
     let mut moved_deltas = 0;
     for seed in 0..24 {

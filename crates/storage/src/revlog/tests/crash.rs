@@ -195,6 +195,7 @@ fn run(seed: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn the_last_durable_checkpoint_is_recovered_exactly() {
     let rewrites: u64 = (0..400).map(run).sum();
     assert!(rewrites > 400, "only {rewrites} rewrites were met");

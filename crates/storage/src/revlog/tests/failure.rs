@@ -46,6 +46,7 @@ fn a_log_opens_on_a_full_disk() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn a_failed_write_can_be_repeated() {
     let (vfs, mut log) = memory_log(2 << 10);
     let mut rng = Rng::new(6);
