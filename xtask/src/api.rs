@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::shell::{self, Result, at, recreate};
+use crate::workspace::GATE;
 
 /// The commit of the last release.
-const RELEASE: &str = "c906508c3154558f6641c8aa1d02cdd794fb9d7b";
+const RELEASE: &str = "5e7ed1af1f6c6a93c5d33592955dc04650b7d15c";
 
 /// The crates in which an addition must not break a struct literal or an exhaustive match.
 const PUBLIC: [&str; 7] = [
@@ -99,6 +100,8 @@ fn document(root: &Path, wrapper: &Path, output: &Path) -> Result {
     let mut cargo = Command::new(env!("CARGO"));
     // Selecting the examples enables the features of dev-dependencies, as Clippy's `--all-targets` does.
     cargo.current_dir(root).args(["doc", "--locked", "--quiet", "--workspace", "--no-deps", "--lib", "--examples"]);
+    // The release may not define Clippy's profile.
+    cargo.args(["--profile", GATE.profile, &format!("--config=profile.{}.inherits='dev'", GATE.profile)]);
     cargo.env("CARGO_TARGET_DIR", target).env("RUSTDOC", script("rustdoc-json"));
     cargo.env("RUSTC_WORKSPACE_WRAPPER", wrapper).env("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__");
     shell::run(&mut cargo)?;

@@ -3,7 +3,8 @@
 use std::process::Command;
 
 use crate::shell::{self, Result};
-use crate::{circles, contract, links, tutorial};
+use crate::workspace::GATE;
+use crate::{circles, contract, links, test_files, tutorial};
 
 /// Crates that must build without a runtime, a socket or an RPC library.
 const PURE: [&str; 7] =
@@ -14,7 +15,8 @@ const IMPURE: [&str; 9] = ["tokio", "hyper", "h2", "tonic", "mio", "socket2", "a
 const BACKUP: [&str; 3] = ["cetera-archive", "cetera-backup", "object_store"];
 
 /// Crates, and a crate that each must not depend on.
-const LAYERS: [(&str, &str); 7] = [
+const LAYERS: [(&str, &str); 8] = [
+    ("cetera-tutorial", "cetera-node"),
     ("cetera-etcd-plain", "aws-lc-sys"),
     ("cetera-log", "cetera-etcd"),
     ("cetera-args", "cetera-etcd"),
@@ -36,15 +38,18 @@ pub(crate) fn format() -> Result {
 }
 
 pub(crate) fn clippy() -> Result {
-    shell::cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--quiet", "--", "-D", "warnings"], &[])
+    // In this profile, Clippy shares the build scripts and macros that the gate has compiled.
+    let clippy = ["clippy", "--profile", GATE.profile, "--workspace", "--all-targets", "--locked", "--quiet"];
+    shell::cargo(&[&clippy[..], &["--", "-D", "warnings"]].concat(), &[])
 }
 
-/// Runs the checks that compile nothing: contract rows, links, tutorial listings, module cycles and purity.
+/// Runs the checks that compile nothing: contract rows, links, tutorial listings, module cycles, test files and purity.
 pub(crate) fn repository() -> Result {
     contract::check()?;
     links::check()?;
     tutorial::pages(false)?;
     circles::check()?;
+    test_files::check()?;
     purity()
 }
 

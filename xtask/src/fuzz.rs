@@ -104,8 +104,8 @@ fn build(deep: bool) -> Result<PathBuf> {
         return Err("libFuzzer needs a C++ compiler; install g++ or clang++, or set CXX".to_owned());
     }
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(root()).args(["build", "--locked", "--quiet", "--bin", "fuzz"]);
-    cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1").env("CARGO_PROFILE_DEV_DEBUG", "line-tables-only");
+    cargo.current_dir(root()).args(["build", "--locked", "--quiet", "--profile=gate", "--bin", "fuzz"]);
+    cargo.env("CARGO_PROFILE_GATE_DEBUG", "line-tables-only");
     if deep {
         let dir = target_dir().join("fuzz-deep");
         // An explicit `--target` keeps the flags away from build scripts.
@@ -113,13 +113,13 @@ fn build(deep: bool) -> Result<PathBuf> {
         cargo.args(["-p", "cetera-fuzz", "--features", "libfuzzer", "--target", &host, "--target-dir"]).arg(&dir);
         cargo.env("RUSTFLAGS", FLAGS.join(" "));
         shell::run(&mut cargo)?;
-        return Ok(dir.join(host).join("debug/fuzz"));
+        return Ok(dir.join(host).join("gate/fuzz"));
     }
     let wrapper = std::env::current_exe().map_err(|error| error.to_string())?;
     cargo.args(["-p", "cetera-fuzz", "--features", "libfuzzer"]);
     cargo.env("RUSTC_WORKSPACE_WRAPPER", wrapper).env(AS_RUSTC, "1");
     shell::run(&mut cargo)?;
-    Ok(target_dir().join("debug/fuzz"))
+    Ok(target_dir().join("gate/fuzz"))
 }
 
 fn host() -> Result<String> {

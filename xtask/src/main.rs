@@ -19,8 +19,10 @@ mod site;
 mod surface;
 mod targets;
 mod test;
+mod test_files;
 mod tutorial;
 mod upstream;
+mod workspace;
 
 use std::process::ExitCode;
 

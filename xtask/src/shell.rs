@@ -10,12 +10,6 @@ use std::time::Instant;
 /// The result of a task, with a human-readable error.
 pub(crate) type Result<T = ()> = std::result::Result<T, String>;
 
-/// The cargo arguments of every debug build in a test run. Other packages or features would recompile dependencies.
-/// The simulator is too slow without optimization, so it has its own profile. The client without TLS shares its source
-/// with `cetera-etcd`, whose unit tests and examples do not apply to it, so it is built only as a dependency.
-pub(crate) const WORKSPACE: [&str; 5] =
-    ["--locked", "--workspace", "--exclude=cetera-sim", "--exclude=cetera-etcd-plain", "--features=cetera/fault-hooks"];
-
 /// Returns the repository root.
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is inside the repository").to_owned()
@@ -71,23 +65,6 @@ fn as_from_a_shell(command: &mut Command) -> &mut Command {
 /// Runs cargo in the repository root.
 pub(crate) fn cargo(args: &[&str], rest: &[String]) -> Result {
     run(Command::new(env!("CARGO")).current_dir(root()).args(args).args(rest))
-}
-
-/// Returns a `cargo test` command. Further arguments go to the test binaries.
-pub(crate) fn cargo_test(packages: &[&str], targets: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO"));
-    command.current_dir(root()).args(["test", "--no-fail-fast"]).args(packages).args(targets).arg("--");
-    command
-}
-
-/// Returns the path of a debug binary.
-pub(crate) fn binary(name: &str) -> String {
-    target_dir().join("debug").join(name).to_string_lossy().into_owned()
-}
-
-/// Runs a debug binary.
-pub(crate) fn tool(name: &str, args: &[&str]) -> Result {
-    run(Command::new(binary(name)).current_dir(root()).args(args))
 }
 
 /// Returns the command for a file in `scripts/`.

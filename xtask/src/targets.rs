@@ -8,6 +8,7 @@ use std::{env, fs};
 use crate::platform::add_target;
 use crate::shell::{self, Result, at, script};
 use crate::tutorial;
+use crate::workspace::QUICK;
 
 const CLIENTS: [&str; 3] = ["-pcetera-etcd", "-pcetera-client", "-pcetera-compat"];
 const MACOS: &str = "aarch64-apple-darwin";
@@ -47,7 +48,7 @@ pub(crate) fn check() -> Result {
     macos().and(windows())
 }
 
-/// Links the server and the tutorial's programs without Apple's SDK. Nothing is run.
+/// Links the server and the tutorial's programs without Apple's SDK, and type-checks the default tier. Nothing is run.
 pub(crate) fn macos() -> Result {
     add_target(MACOS)?;
     let tools = shell::cache_dir()?.join("zig");
@@ -57,12 +58,20 @@ pub(crate) fn macos() -> Result {
     }
     let packages = ["install", "--quiet", "ziglang==0.14.1", "cargo-zigbuild==0.24.1"];
     shell::run(Command::new(tools.join("bin/pip")).args(packages))?;
-    let (mut cargo, sdk) = (build("zigbuild", MACOS), macos_stubs(&tools)?.display().to_string());
+    let sdk = macos_stubs(&tools)?.display().to_string();
     // Zig compiles the C code, but its linker crashes on these programs.
     let flags = ["-Clinker=rust-lld", "-Clinker-flavor=ld64.lld", &format!("-L{sdk}"), &format!("-Lframework={sdk}")];
-    cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).env("CPATH", sdk);
-    cargo.env("PATH", format!("{}/bin:{}", tools.display(), env::var("PATH").unwrap_or_default()));
-    shell::run(cargo.args(["-pcetera", "-pcetera-embed", "-pcetera-testing", "--bin=cetera"]))
+    let path = format!("{}/bin:{}", tools.display(), env::var("PATH").unwrap_or_default());
+    let variables = [("CARGO_ENCODED_RUSTFLAGS", &flags.join("\x1f")), ("CPATH", &sdk), ("PATH", &path)];
+    let check = |packages: Vec<String>| {
+        let mut cargo = Command::new(tools.join("bin/cargo-zigbuild"));
+        cargo.current_dir(shell::root()).args(["check", "--keep-going", "--bins", "--tests", "--target", MACOS]);
+        shell::run(cargo.args(packages).envs(variables))
+    };
+    check(QUICK.selection().collect())?;
+    check(vec!["--locked".to_owned(), "-pxtask".to_owned()])?;
+    let server = ["-pcetera", "-pcetera-embed", "-pcetera-testing", "--bin=cetera"];
+    shell::run(build("zigbuild", MACOS).args(server).envs(variables))
 }
 
 /// Writes the headers and the lists of symbols that replace the SDK, and returns their directory.
@@ -115,14 +124,13 @@ pub(crate) fn windows() -> Result {
             .map_err(at(&launcher))?;
     }
     tutorial::build()?;
-    tutorial::compare(&shell::binary("cetera"), &built)
+    tutorial::compare(&QUICK, &QUICK.binary("cetera"), &built)
 }
 
-/// Returns the command that builds the clients and the tutorial's programs. Optimizing them would only take longer.
+/// Returns the command that builds the clients and the tutorial's programs.
 fn build(subcommand: &str, target: &str) -> Command {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(shell::root()).args([subcommand, "--locked", "--quiet", "--target", target, "--lib"]);
     cargo.args(CLIENTS).args(tutorial::PROGRAMS.map(|program| format!("--example={program}")));
-    cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0");
     cargo
 }

@@ -1,10 +1,10 @@
 //! Implements `./scripts/test`, which runs a tier of named steps.
 
 mod gate;
+mod nextest;
 mod nightly;
 mod plan;
 mod runner;
-mod rust;
 mod weekly;
 
 use self::plan::Tier;

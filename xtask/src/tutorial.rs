@@ -8,10 +8,12 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use crate::shell::{self, Result, WORKSPACE, say};
+use crate::shell::{self, Result, say};
+use crate::workspace::{Build, QUICK};
 
 const PAGES: [&str; 2] = ["docs/getting-started/tutorial.md", "docs/getting-started/tutorial.zh-CN.md"];
 pub(crate) const PROGRAMS: [&str; 4] = ["lease", "watch", "op", "lock"];
@@ -21,13 +23,13 @@ const README_PROGRAM: &str = "crates/etcd/examples/readme.rs";
 /// The timeout for server startup.
 const START_LIMIT: Duration = Duration::from_secs(20);
 /// The timeout for one program.
-const RUN_LIMIT_SECONDS: &str = "20";
+const RUN_LIMIT: Duration = Duration::from_secs(20);
 
 pub(crate) fn command(args: &[String]) -> Result {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => pages(false),
         ["--write"] => pages(true),
-        ["run", "--server", server] => build().and_then(|()| programs(server)),
+        ["run", "--server", server] => build().and_then(|()| programs(&QUICK, server)),
         _ => Err("usage: cargo xtask tutorial [--write | run --server PATH]".to_owned()),
     }
 }
@@ -51,30 +53,41 @@ pub(crate) fn pages(write: bool) -> Result {
     Ok(())
 }
 
-/// Builds the Rust programs.
+/// Builds the Rust programs and the server in the [`QUICK`] build.
 pub(crate) fn build() -> Result {
-    let examples = PROGRAMS.map(|program| format!("--example={program}"));
-    shell::cargo(&[&["build", "--quiet", "--bin=cetera"], &WORKSPACE[..]].concat(), &examples)
+    // Selecting an example enables the features of dev-dependencies, as in the rest of that build.
+    let binaries = PROGRAMS.map(|program| format!("--bin={program}"));
+    shell::run(QUICK.cargo("build").args(["--bin=cetera", "--example=readme"]).args(binaries))
 }
 
-/// Runs the Go and Rust programs on separate servers, and compares their output with the pages. Call [`build`] first.
-pub(crate) fn programs(server: &str) -> Result {
-    compare(server, &shell::target_dir().join("debug/examples"))
+/// Runs a build's Rust programs against its server, and compares their output with the pages.
+pub(crate) fn rust_only(build: &Build) -> Result {
+    let rust = build.directory();
+    play(build, &build.binary("cetera"), [("Rust", &rust, &rust)])
+}
+
+/// Runs the Go programs and a build's Rust programs on separate servers, and compares their output with the pages.
+pub(crate) fn programs(build: &Build, server: &str) -> Result {
+    compare(build, server, &build.directory())
 }
 
 /// Like [`programs`], with the Rust programs in this directory.
-pub(crate) fn compare(server: &str, rust: &Path) -> Result {
-    let (go, rust) = (shell::target_dir().join("tutorial-go"), rust.to_owned());
+pub(crate) fn compare(build: &Build, server: &str, rust: &Path) -> Result {
+    let go = shell::target_dir().join("tutorial-go");
     fs::create_dir_all(&go).map_err(|error| format!("{}: {error}", go.display()))?;
     let module = shell::root().join("conformance/tutorial");
     shell::run(Command::new("go").current_dir(module).args(["build", "-o"]).arg(&go).arg("./..."))?;
+    play(build, server, [("Go", &go, rust), ("Rust", rust, &go)])
+}
 
-    let both = thread::scope(|scope| {
-        let pairs = [("Go", &go, &rust), ("Rust", &rust, &go)];
-        let running = pairs.map(|(name, own, other)| (name, scope.spawn(|| Stage::new(server, own, other)?.play())));
+/// Runs one [`Stage`] for each language, given its name, its programs and the programs that contend for its lock.
+fn play<const N: usize>(build: &Build, server: &str, languages: [(&str, &Path, &Path); N]) -> Result {
+    let results = thread::scope(|scope| {
+        let start = |own, other| scope.spawn(move || Stage::new(build, server, own, other)?.play());
+        let running = languages.map(|(name, own, other)| (name, start(own, other)));
         running.map(|(name, printed)| (name, printed.join().expect("a stage does not panic")))
     });
-    for (language, printed) in both {
+    for (language, printed) in results {
         for (program, printed) in PROGRAMS.iter().zip(printed?) {
             for page in PAGES {
                 let (printed, shown) = (steps(printed.lines()), steps(shown(&read(page)?, program)));
@@ -180,6 +193,8 @@ fn step(line: &str) -> String {
 
 /// A server, and the programs of one language that run against it.
 struct Stage<'a> {
+    /// Provides `cetera ctl`.
+    build: &'a Build,
     server: Child,
     address: String,
     data: PathBuf,
@@ -190,7 +205,7 @@ struct Stage<'a> {
 
 impl<'a> Stage<'a> {
     /// Starts the server and waits until it is ready.
-    fn new(server: &str, own: &'a Path, other: &'a Path) -> Result<Stage<'a>> {
+    fn new(build: &'a Build, server: &str, own: &'a Path, other: &'a Path) -> Result<Stage<'a>> {
         let [address, peer] = free_addresses().map_err(|error| format!("no free port: {error}"))?;
         let data = std::env::temp_dir().join(format!("cetera-tutorial-{}", address.replace(':', "-")));
         let [client_url, peer_url] = [&address, &peer].map(|address| format!("http://{address}"));
@@ -200,7 +215,7 @@ impl<'a> Stage<'a> {
         command.args(["--advertise-client-urls", &client_url]);
         command.args(["--listen-peer-urls", &peer_url, "--initial-advertise-peer-urls", &peer_url]);
         let server = command.spawn().map_err(|error| format!("{server}: {error}"))?;
-        let stage = Stage { server, address, data, own, other };
+        let stage = Stage { build, server, address, data, own, other };
         let started = Instant::now();
         while !is_healthy(&stage.address).unwrap_or(false) {
             if started.elapsed() > START_LIMIT {
@@ -244,21 +259,30 @@ impl<'a> Stage<'a> {
     /// Runs a program to completion, passing each line to `on_line` as it arrives. Returns the output.
     fn follow(&self, program: &Path, mut on_line: impl FnMut(&str) -> Result) -> Result<String> {
         let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", program.display());
-        let mut command = Command::new("timeout");
-        command.args(["--signal=KILL", RUN_LIMIT_SECONDS]).arg(program).arg(&self.address).stdout(Stdio::piped());
-        let mut child = command.spawn().map_err(|error| failed(&error))?;
+        let child = Command::new(program).arg(&self.address).stdout(Stdio::piped()).spawn();
+        let mut child = child.map_err(|error| failed(&error))?;
+        let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
+        let (end, ended) = mpsc::channel();
+        let watchdog = thread::spawn(move || {
+            if ended.recv_timeout(RUN_LIMIT).is_err() {
+                child.kill()?;
+            }
+            child.wait()
+        });
         let mut printed = String::new();
-        for line in BufReader::new(child.stdout.take().expect("stdout is piped")).lines() {
+        for line in output.lines() {
             let line = line.map_err(|error| failed(&error))?;
             on_line(&line)?;
             printed += &format!("{line}\n");
         }
-        let status = child.wait().map_err(|error| failed(&error))?;
+        // The watchdog is gone if it killed the program.
+        let _ = end.send(());
+        let status = watchdog.join().expect("the watchdog does not panic").map_err(|error| failed(&error))?;
         if status.success() { Ok(printed) } else { Err(failed(&format!("{status}; it printed\n{printed}"))) }
     }
 
     fn revoke(&self, lease: &str) -> Result {
-        let ctl = shell::target_dir().join("debug/cetera");
+        let ctl = self.build.binary("cetera");
         let args = ["ctl", "--endpoints", &self.address, "lease", "revoke", lease];
         shell::output(Command::new(ctl).args(args)).map(drop)
     }

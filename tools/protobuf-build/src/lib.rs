@@ -2,6 +2,9 @@
 //!
 //! The workspace patches this crate in for `protobuf-build` 0.14, which panics if `PROTOC` names any version but 3.x,
 //! and has no `protoc` to fall back on for Apple silicon. Remove it when a release of `raft` builds without `protoc`.
+//!
+//! The generated code differs in one way: its parser accepts unknown enum values. That has no effect, because `raft`
+//! parses only messages that `crates/raft/src/convert.rs` has encoded.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};

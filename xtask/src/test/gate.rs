@@ -4,39 +4,40 @@ use std::process::Command;
 
 use super::plan::Load::{Alone, Builds, Checks, Computes, Waits};
 use super::plan::{Step, Tier};
-use super::rust::{self, Part};
-use crate::shell::{self, Result, WORKSPACE, binary, script, tool};
+use super::{nextest, weekly};
+use crate::shell::{self, Result, script};
+use crate::workspace::{Build, GATE, QUICK};
 use crate::{api, check, console, simulator, site, surface, tutorial, upstream};
 
 pub(super) const DEFAULT: Tier = Tier {
     name: "default",
     steps: &[
-        Step::new("build", Builds, || rust::build(&product())),
+        Step::new("build", Builds, || QUICK.compile()),
         Step::new("repository", Waits, check::repository),
-        Step::new("doc-tests", Builds, || doc_tests(&product())).needs(BUILD),
-        Step::new("parity", Waits, parity).needs(BUILD),
-        Step::new("shell-tests", Alone, || rust::run(Part::Shell, None)).needs(BUILD),
-        Step::new("core-tests", Computes, || rust::run(Part::Core, None)).needs(BUILD),
+        Step::new("doc-tests", Builds, || doc_tests(&QUICK)).needs(BUILD),
+        Step::new("parity", Waits, || parity(&QUICK)).needs(BUILD),
+        Step::new("tutorial", Waits, || tutorial::rust_only(&QUICK)).needs(BUILD),
+        Step::new("tests", Alone, quick_tests).needs(BUILD),
     ],
-    omits: "the ignored tests, the other tiers and the manual tests in docs/internals/testing.md",
+    omits: "the ignored tests, the tools' tests, the other tiers and the manual tests in docs/internals/testing.md",
 };
 
 pub(super) const ALL: Tier = Tier {
     name: "all",
     steps: &[
         // These run during the build.
-        Step::new("build", Builds, || rust::build(&WORKSPACE).and_then(|()| tutorial::build())),
+        Step::new("build", Builds, nextest::build),
         Step::new("repository", Waits, || check::format().and(check::repository())).group("static"),
-        Step::new("lint", Waits, || scripts(&["lint", "tests/toolchain", "tests/etcd"])).group("static"),
+        Step::new("lint", Waits, || scripts(&LINT)).group("static"),
         Step::new("etcd", Waits, || etcd().map(drop)),
         Step::new("npm", Waits, console::install),
         Step::new("console", Waits, || console::page(false)).group("static").needs(&["npm"]),
         Step::new("site", Waits, || site::build().map(drop)).group("static"),
         Step::new("surface", Waits, || surface::command(&[])).group("static"),
         // These start servers.
-        Step::new("doc-tests", Builds, || doc_tests(&WORKSPACE)).group("rust").needs(BUILD),
-        Step::new("parity", Waits, parity).group("rust").needs(BUILD),
-        Step::new("shell-tests", Alone, || rust::run(Part::Shell, Some(&etcd()?))).group("rust").needs(BOTH),
+        Step::new("doc-tests", Builds, || doc_tests(&GATE)).group("rust").needs(BUILD),
+        Step::new("parity", Waits, || parity(&GATE)).group("rust").needs(BUILD),
+        Step::new("shell-tests", Alone, shell_tests).group("rust").needs(BOTH),
         Step::new("go", Alone, go).group("clients").needs(BUILD),
         Step::new("browser", Alone, || console::browser(&server(), None)).group("clients").needs(&["build", "npm"]),
         Step::new("client-faults", Alone, client_faults).group("clients").needs(BUILD),
@@ -47,7 +48,7 @@ pub(super) const ALL: Tier = Tier {
             .needs(BUILD),
         Step::new("tutorial", Waits, tutorial).group("clients").needs(BOTH),
         Step::new("grpcio", Waits, grpcio).group("clients").needs(BUILD),
-        Step::new("crash", Waits, || tool("crash", &["--server", &server(), "--rounds", "6"]))
+        Step::new("crash", Waits, || GATE.run("crash", &["--server", &server(), "--rounds", "6"]))
             .group("system")
             .needs(BUILD),
         // This build reuses the packages that were compiled for etcd.
@@ -59,7 +60,7 @@ pub(super) const ALL: Tier = Tier {
         Step::new("api", Checks, api::check).group("static").needs(&["semver-checks", "clippy"]),
         Step::new("sim-build", Computes, simulator::build),
         Step::new("outside", Computes, || scripts(&["tests/outside"])).group("static"),
-        Step::new("core-tests", Computes, || rust::run(Part::Core, Some(&etcd()?))).group("rust").needs(BOTH),
+        Step::new("core-tests", Computes, core_tests).group("rust").needs(BOTH),
         Step::new("sim-seeds", Computes, || simulator::seeds(0, 1)).group("simulator").needs(&["sim-build"]),
         Step::new("sim-tests", Computes, simulator::test).group("simulator").needs(&["sim-build"]),
     ],
@@ -69,14 +70,14 @@ pub(super) const ALL: Tier = Tier {
 const BUILD: &[&str] = &["build"];
 const BOTH: &[&str] = &["build", "etcd"];
 
-/// Selects the packages of the default tier.
-fn product() -> Vec<&'static str> {
-    let slow = ["--exclude=cetera-chaos", "--exclude=cetera-check", "--exclude=cetera-cron", "--exclude=cetera-fuzz"];
-    [&WORKSPACE[..], &slow].concat()
-}
+/// The linters, and the tests of the scripts.
+const LINT: [&str; 5] = ["lint", "tests/toolchain", "tests/etcd", "tests/in-cached-checkout", "tests/inference"];
+
+/// Matches the packages whose tests only compute. The others use sockets, processes or clocks.
+const CORE: &str = "package(/^cetera-(archive|bolt|check|fuzz|mvcc|node|raft|services|state|storage)$/)";
 
 fn server() -> String {
-    binary("cetera")
+    GATE.binary("cetera")
 }
 
 /// Returns etcd's directory, and builds etcd if it is not cached.
@@ -88,12 +89,31 @@ fn scripts(names: &[&str]) -> Result {
     names.iter().try_for_each(|name| shell::run(&mut script(name)))
 }
 
-fn doc_tests(packages: &[&str]) -> Result {
-    shell::run(&mut shell::cargo_test(packages, &["--doc"]))
+fn doc_tests(build: &Build) -> Result {
+    shell::run(build.cargo("test").args(["--no-fail-fast", "--doc"]))
 }
 
-fn parity() -> Result {
-    tool("cetera-parity", &["check", "--server", &server()])
+/// Returns the option that runs two tests per core, because most of them wait for servers.
+fn test_threads() -> String {
+    format!("--test-threads={}", 2 * shell::cores())
+}
+
+/// Uses Cargo's own runner, because compiling nextest would take longer than these tests.
+fn quick_tests() -> Result {
+    shell::run(QUICK.cargo("test").args(["--no-fail-fast", "--tests", "--", &test_threads()]))
+}
+
+fn shell_tests() -> Result {
+    let filter = format!("not {CORE} - test(/::({})$/)", weekly::S3_TESTS.join("|"));
+    shell::run(nextest::command(&filter)?.arg(test_threads()).env("REAL_ETCD", etcd()?))
+}
+
+fn core_tests() -> Result {
+    shell::run(nextest::command(CORE)?.arg("--profile=core").env("REAL_ETCD", etcd()?))
+}
+
+fn parity(build: &Build) -> Result {
+    build.run("cetera-parity", &["check", "--server", &build.binary("cetera")])
 }
 
 fn go() -> Result {
@@ -111,17 +131,17 @@ fn grpcio() -> Result {
 }
 
 fn tutorial() -> Result {
-    tutorial::programs(&server())?;
-    tutorial::programs(&format!("{}/etcd", etcd()?))
+    tutorial::programs(&GATE, &server())?;
+    tutorial::programs(&GATE, &format!("{}/etcd", etcd()?))
 }
 
 fn client_faults() -> Result {
-    tool("clients", &["--server", &server(), "--seconds", "15"])?;
-    tool("clients", &["--server", &server(), "--seconds", "15", "--proxy", "--tokens", "jwt", "--seed", "3"])
+    GATE.run("clients", &["--server", &server(), "--seconds", "15"])?;
+    GATE.run("clients", &["--server", &server(), "--seconds", "15", "--proxy", "--tokens", "jwt", "--seed", "3"])
 }
 
 fn swap() -> Result {
-    tool("swap", &["--server", &server(), "--etcd", &etcd()?, "--short"])
+    GATE.run("swap", &["--server", &server(), "--etcd", &etcd()?, "--short"])
 }
 
 fn upstream() -> Result {
@@ -134,7 +154,9 @@ fn chaos() -> Result {
     let wrapper: &[&str] = if shell::is_root()? { &[] } else { &["unshare", "--user", "--map-root-user"] };
     let run = |args: &[&str]| {
         let mut command = Command::new("env");
-        shell::run(command.current_dir(shell::root()).args(wrapper).arg(binary("chaos")).arg("--all-faults").args(args))
+        shell::run(
+            command.current_dir(shell::root()).args(wrapper).arg(GATE.binary("chaos")).arg("--all-faults").args(args),
+        )
     };
     run(&["--members=1", "--seconds=16", "--round=8"])?;
     run(&["--members=3", "--seconds=30", "--round=15", "--backup"])?;

@@ -23,7 +23,7 @@ pub(super) struct Step {
 /// How a step uses the machine.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Load {
-    /// Holds cargo's lock on `target/debug`.
+    /// Holds cargo's lock on the tier's build directory.
     Builds,
     /// Holds that lock, at the lowest priority.
     Checks,

@@ -2,10 +2,12 @@
 
 use std::process::Command;
 
+use super::nextest;
 use super::plan::Load::Alone;
 use super::plan::{Step, Tier};
 use crate::platform::Linux;
-use crate::shell::{self, Result, WORKSPACE, binary, conformance, say, script};
+use crate::shell::{self, Result, conformance, script};
+use crate::workspace::GATE;
 use crate::{compat, console, targets};
 
 /// The oldest etcd that can share a cluster with Cetera.
@@ -37,6 +39,7 @@ pub(super) const TIER: Tier = Tier {
         Step::new("compat", Alone, || compat::run(&["--server".to_owned(), shell::server()?])),
         Step::new("libraries", Alone, || shell::run(conformance("libraries/run").arg(shell::server()?))),
         Step::new("install", Alone, || with_packages(&["git"], || shell::run(&mut script("tests/install")))),
+        Step::new("outside", Alone, || with_packages(&["git"], || shell::run(script("tests/outside").arg("--latest")))),
         Step::new("kubernetes", Alone, || with_packages(&["curl", "openssl"], kubernetes)),
         Step::new("apiserver", Alone, || shell::run(conformance("apiserver/run").arg(shell::server()?))),
         Step::new("console-schema", Alone, || with_packages(&["curl"], console_schema)),
@@ -68,22 +71,17 @@ fn console_schema() -> Result {
 /// Runs the migration tests and the rolling swap against etcd 3.6, whose apply rules differ from those of 3.7.
 fn old_etcd() -> Result {
     let etcd = shell::locate("etcd", &[OLD_ETCD])?;
-    super::rust::build(&WORKSPACE)?;
-    let tests = shell::run(ignored_tests(&["--test=migration"]).env("REAL_ETCD", &etcd));
-    tests.and(shell::tool("swap", &["--server", &binary("cetera"), "--etcd", &etcd, "--short"]))
+    nextest::build()?;
+    let tests = shell::run(nextest::command("package(=cetera) & test(/^migration::/)")?.env("REAL_ETCD", &etcd));
+    tests.and(GATE.run("swap", &["--server", &GATE.binary("cetera"), "--etcd", &etcd, "--short"]))
 }
 
 fn s3() -> Result {
     let weed = shell::locate("seaweedfs", &[])?;
-    let mut command = ignored_tests(&["--lib", "--test=backup"]);
-    let (output, result) = shell::run_captured(command.args(S3_TESTS).env("SEAWEEDFS", weed));
-    say(&output);
-    result?;
-    // Cargo also succeeds when a filter matches nothing.
-    match S3_TESTS.iter().find(|name| !output.contains(&format!("::{name} ... "))) {
-        Some(name) => Err(format!("no ignored test is named {name}; update S3_TESTS in xtask/src/test/weekly.rs")),
-        None => Ok(()),
-    }
+    nextest::build()?;
+    // Separate runs fail if either name matches no test.
+    let run = |name| shell::run(nextest::command(&format!("test(/::{name}$/)"))?.env("SEAWEEDFS", &weed));
+    S3_TESTS.map(run).into_iter().collect()
 }
 
 /// Runs a Kubernetes API server on Cetera, then through a read replica, with compression, and during a migration.
@@ -117,13 +115,13 @@ fn release() -> Result {
 }
 
 fn arm64() -> Result {
-    super::rust::build(&WORKSPACE)?;
-    shell::run(script("tests/arm64").args([static_server("arm64")?, shell::server()?, binary("cetera-parity")]))
+    GATE.compile()?;
+    shell::run(script("tests/arm64").args([static_server("arm64")?, shell::server()?, GATE.binary("cetera-parity")]))
 }
 
 /// Kills members and fills their disks, on each of the usual file systems.
 fn file_systems() -> Result {
-    super::rust::build(&WORKSPACE)?;
+    GATE.compile()?;
     for name in ["ext4", "xfs", "btrfs"] {
         let _ = Command::new("modprobe").arg(name).output();
         let known = std::fs::read_to_string("/proc/filesystems").map_err(|error| error.to_string())?;
@@ -132,9 +130,9 @@ fn file_systems() -> Result {
         }
         for (members, faults) in [("1", "kill,kill during start,full disk"), ("3", "kill,kill all,full disk")] {
             let run = ["--file-system", name, "--members", members, "--faults", faults, "--seconds=40", "--round=20"];
-            shell::tool("chaos", &run)?;
+            GATE.run("chaos", &run)?;
         }
-        shell::run(script("tests/full-disk").args([&binary("cetera"), name]))?;
+        shell::run(script("tests/full-disk").args([&GATE.binary("cetera"), name]))?;
     }
     Ok(())
 }
@@ -145,10 +143,4 @@ fn as_root(name: &str, server: &str) -> Result {
         return Err(format!("scripts/{name} uses chroot; run this step as root"));
     }
     shell::run(script(name).arg(server))
-}
-
-fn ignored_tests(targets: &[&str]) -> Command {
-    let mut command = shell::cargo_test(&WORKSPACE, targets);
-    command.arg("--ignored");
-    command
 }
