@@ -95,7 +95,7 @@ fn a_cluster_bootstraps_once_and_its_leader_shuts_down_gracefully() {
         member.await_log("set initial cluster version");
     }
     for (number, member) in cluster.iter().enumerate() {
-        member.ctl(&["put", &format!("key{number}"), "value"]).expect(member.name());
+        member.ok(&["put", &format!("key{number}"), "value"]);
     }
     for member in cluster.iter() {
         let keys = member.ok(&["get", "--prefix", "key", "--keys-only"]);
@@ -110,7 +110,7 @@ fn a_cluster_bootstraps_once_and_its_leader_shuts_down_gracefully() {
     assert_eq!(status.signal(), Some(15), "{log}");
     assert!(log.contains("leadership transfer finished"), "after {:?}: {log}", began.elapsed());
     for member in cluster.iter().filter(|member| member.is_running()) {
-        member.ctl(&["put", "after", "value"]).expect(member.name());
+        member.ok(&["put", "after", "value"]);
     }
 
     // Its directory is lost: it must not found the cluster again.

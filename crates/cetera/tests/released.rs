@@ -58,7 +58,7 @@ fn grow(cluster: &mut Cluster) {
     }
 }
 
-/// Asks all that was asked then.
+/// Repeats the recorded commands, and compares their output.
 fn assert_says(member: &Member, recorded: &str) {
     let questions: Vec<_> = recorded.split("$ ").skip(1).collect();
     assert!(questions.len() > 4, "{recorded}");
@@ -70,7 +70,7 @@ fn assert_says(member: &Member, recorded: &str) {
     }
 }
 
-/// Goes on with the data.
+/// Changes two keys, and returns the resulting state.
 fn write(member: &Member) -> String {
     member.ok(&["put", "app/1", "of today"]);
     member.ok(&["del", "txn/a"]);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use cetera_testbed::cluster::ELECTION;
 use cetera_testbed::process::{Server, free_address};
 use cetera_testbed::{Cluster, Member, wait};
 
@@ -163,7 +164,8 @@ fn a_member_is_not_ready_while_only_its_disk_is_full() {
     wait::until("the member to be ready", || readiness(&cluster[0]) == "ok\n");
     set_faults(&cluster[0], "no_free_space 1\n");
     wait::until("the member to be unready", || readiness(&cluster[0]) != "ok\n");
-    cluster[1].ok(&["put", "key", "value"]);
+    // If the full member leads, it may be handing over.
+    wait::retry(ELECTION, || cluster[1].ctl(&["put", "key", "value"]));
     wait::until("another member to be ready", || readiness(&cluster[1]) == "ok\n");
     set_faults(&cluster[0], "no_free_space 0\n");
     wait::until("the member to be ready again", || readiness(&cluster[0]) == "ok\n");

@@ -6,7 +6,7 @@ use cetera_embed::{Error, Member, Options};
 use cetera_testbed::process::{Place, free_address};
 use tempfile::{TempDir, tempdir};
 
-use crate::{get, put, retry, soon, start};
+use crate::{despite_elections, get, put, retry, soon, start};
 
 /// Returns the options of three members that have no client ports.
 fn three(dir: &TempDir, scheme: &str) -> [Options; 3] {
@@ -90,7 +90,7 @@ async fn a_removal_is_reported_and_the_other_members_continue() {
     let removed = members.remove((find_leader(&members).await + 1) % 3);
     let id = identify(&removed).await.0;
     // The cluster permits a removal only once its members have been connected for a few seconds.
-    retry(async || match members[0].client().remove_member(id).await {
+    despite_elections(async || match members[0].client().remove_member(id).await {
         // An attempt that failed during an election may have taken effect.
         Ok(_) | Err(cetera_embed::etcd::Error::MemberNotFound) => Ok(()),
         Err(error) => Err(error),
@@ -100,7 +100,7 @@ async fn a_removal_is_reported_and_the_other_members_continue() {
     assert_eq!(soon(removed.failed()).await, Error::Removed);
     assert_eq!(soon(removed.shutdown()).await, Err(Error::Removed));
     put(&members[0].client(), "a", "1").await;
-    assert_eq!(retry(async || members[1].client().members().await).await.len(), 2);
+    assert_eq!(despite_elections(async || members[1].client().members().await).await.len(), 2);
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::ops::Range;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
 use cetera_rng::Rng;
-use cetera_testbed::cluster::try_leader;
+use cetera_testbed::cluster::{UNHEALTHY, try_leader};
 use prost::Message;
 use tokio::time::sleep;
 
@@ -58,8 +58,11 @@ impl<'a> Operator<'a> {
     async fn rehearse(&mut self) -> Result<(), String> {
         let Cluster { harness, learner, .. } = self.cluster;
         let add = pb::MemberAddRequest { peer_urls: vec![learner.peer_url()], is_learner: true };
-        let added: pb::MemberAddResponse =
-            until("MemberAdd", async || call_member(&harness.members[0], MethodId::MemberAdd, &add).await).await?;
+        let attempt = async || match call_member(&harness.members[0], MethodId::MemberAdd, &add).await {
+            Err(error) if UNHEALTHY.iter().any(|text| error.contains(text)) => Err(error),
+            outcome => Ok(outcome),
+        };
+        let added: pb::MemberAddResponse = until("MemberAdd", attempt).await??;
         learner.start()?;
         let revision = self.cluster.shared.recorder.revision();
         until("the learner to catch up", async || match learner.status().await.and_then(|status| status.header) {

@@ -148,7 +148,7 @@ pub(super) fn block_on<T: Send>(future: impl Future<Output = T> + Send) -> T {
 
 async fn within<T>(timeout: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let outcome = tokio::time::timeout(timeout, call).await;
-    outcome.unwrap_or_else(|_| Err(Status { code: "DeadlineExceeded", message: "the request timed out".to_owned() }))
+    outcome.unwrap_or_else(|_| Err(Status { code: "DeadlineExceeded", message: "no response in time".to_owned() }))
 }
 
 fn path(method: &str) -> String {

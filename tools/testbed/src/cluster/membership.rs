@@ -6,8 +6,9 @@ use super::{Client, Cluster, initial_cluster};
 use crate::calls::Status;
 use crate::wait::retry;
 
-/// The errors of a request that an election interrupts.
-pub const ELECTION: &[&str] = &["no leader", "not leader", "leader changed", "request timed out", "proposal dropped"];
+/// The errors of a request that an election interrupts. etcd never responds to an interrupted membership change.
+pub const ELECTION: &[&str] =
+    &["no leader", "not leader", "leader changed", "request timed out", "proposal dropped", "no response in time"];
 /// The refusal of a membership change before the members have been connected for five seconds.
 pub const UNHEALTHY: &[&str] = &["unhealthy cluster"];
 /// The refusal of a promotion before the leader knows that the learner has caught up.
@@ -97,9 +98,10 @@ impl Cluster {
 /// Repeats a change after `refusals` and elections. The error `done` means that an interrupted attempt succeeded.
 #[track_caller]
 fn change(refusals: &[&str], done: &str, send: impl Fn() -> Result<(), Status>) {
-    let mut attempts = 0;
+    let mut was_interrupted = false;
     retry(&[refusals, ELECTION].concat(), || {
-        attempts += 1;
-        send().or_else(|status| if attempts > 1 && status.message.ends_with(done) { Ok(()) } else { Err(status) })
+        let Err(status) = send() else { return Ok(()) };
+        was_interrupted |= ELECTION.iter().any(|text| status.message.contains(text));
+        if was_interrupted && status.message.ends_with(done) { Ok(()) } else { Err(status) }
     });
 }

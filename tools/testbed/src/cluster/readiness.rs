@@ -10,23 +10,32 @@ use super::{Client, Member};
 use crate::calls::Status;
 use crate::wait::TIMEOUT;
 
-/// Sets the resolution of the startup times that benchmarks report.
-const READY_INTERVAL: Duration = Duration::from_millis(1);
-const SETTLE_INTERVAL: Duration = Duration::from_millis(20);
-/// A probe that was forwarded to a lost leader gets no response. Each timeout allows the next probe this much longer.
+/// A probe that was forwarded to a lost leader gets no response.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy)]
+struct Pace {
+    interval: Duration,
+    /// The time that each timeout adds to the next probe's.
+    backoff: Duration,
+}
+
+/// Sets the resolution of the startup times that benchmarks report.
+const PRECISE: Pace = Pace { interval: Duration::from_millis(1), backoff: Duration::ZERO };
+/// Allows for logins to several members on a busy machine.
+const RELAXED: Pace = Pace { interval: Duration::from_millis(20), backoff: PROBE_TIMEOUT };
 
 impl Member {
     /// Waits until the member is ready. See [`Member::try_ready`].
     #[track_caller]
     pub fn await_ready(&self) -> &Member {
-        require(poll(&[self], TIMEOUT, SETTLE_INTERVAL, || self.probe()));
+        require(poll(&[self], TIMEOUT, RELAXED, || self.probe()));
         self
     }
 
     /// Waits until the member serves a linearizable read or, as a learner, refuses one. Fails at once if it exits.
     pub async fn try_ready(&self, limit: Duration) -> Result<(), String> {
-        poll(&[self], limit, READY_INTERVAL, || self.probe()).await.map(drop)
+        poll(&[self], limit, PRECISE, || self.probe()).await.map(drop)
     }
 
     async fn probe(&self) -> Result<Client, String> {
@@ -75,7 +84,7 @@ pub async fn try_settle(members: &[Member]) -> Result<usize, String> {
         let target = *target.get_or_init(|| applied.iter().copied().max());
         if applied.iter().copied().min() >= target { Ok(leader) } else { Err(format!("applied indexes {applied:?}")) }
     };
-    poll(&members, TIMEOUT, SETTLE_INTERVAL, attempt).await
+    poll(&members, TIMEOUT, RELAXED, attempt).await
 }
 
 /// Waits until the running voters agree on a leader among them, and returns its index.
@@ -90,7 +99,7 @@ pub async fn try_leader(members: Vec<&Member>) -> Result<usize, String> {
         }
         agreed_leader(&statuses)
     };
-    poll(&members, TIMEOUT, SETTLE_INTERVAL, attempt).await
+    poll(&members, TIMEOUT, RELAXED, attempt).await
 }
 
 /// Blocks on a wait that must succeed.
@@ -112,7 +121,7 @@ fn agreed_leader(statuses: &[(usize, pb::StatusResponse)]) -> Result<usize, Stri
 async fn poll<T, F: Future<Output = Result<T, String>>>(
     members: &[&Member],
     limit: Duration,
-    interval: Duration,
+    pace: Pace,
     attempt: impl Fn() -> F,
 ) -> Result<T, String> {
     let (started, mut allowed) = (Instant::now(), PROBE_TIMEOUT);
@@ -122,7 +131,7 @@ async fn poll<T, F: Future<Output = Result<T, String>>>(
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(reason)) => reason,
             Err(_) => {
-                allowed += PROBE_TIMEOUT;
+                allowed += pace.backoff;
                 "no response".to_owned()
             }
         };
@@ -130,6 +139,6 @@ async fn poll<T, F: Future<Output = Result<T, String>>>(
             let names: Vec<_> = members.iter().map(|member| member.name()).collect();
             return Err(format!("{} did not become ready within {limit:?}: {reason}", names.join(", ")));
         }
-        sleep(interval).await;
+        sleep(pace.interval).await;
     }
 }
