@@ -28,6 +28,8 @@ IGNORED_TRAITS = ("Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "Tri
 UNNAMEABLE = "private "
 # Generic traits that other crates' types are assumed to implement already.
 COMPARISONS = ("PartialEq", "PartialOrd")
+# Generic traits that every type implements for itself.
+REFLEXIVE = ("core::convert::From", "core::borrow::Borrow")
 OPERATORS = (("core", "ops", "arith"), ("core", "ops", "bit"))
 
 
@@ -321,6 +323,7 @@ def differences(released: Version, current: Version) -> Iterator[str]:
             yield f"{path} changed\n    from {then}\n    to   {now[path]}"
     before = generic_impls(released, shared)
     families = {None, *(family for family, _ in before)}
+    families |= {(path, trait) for path, _ in shared for trait in REFLEXIVE}
     added = sorted(text for family, text in generic_impls(current, shared) - before if family in families)
     yield from (f"{text} is another implementation of its trait, which can break type inference" for text in added)
 
