@@ -80,7 +80,7 @@ jobs:
       - name: Test the storage layer and serve a key
         if: runner.os == 'macOS'
         run: |
-          cargo test --locked -p cetera-storage
+          cargo test --locked -p cetera-storage -- --include-ignored
           target/debug/cetera --data-dir "$RUNNER_TEMP/data" &
           target/debug/cetera status --wait 1m
           target/debug/cetera ctl put key value
