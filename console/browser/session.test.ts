@@ -168,6 +168,8 @@ test("a logout blanks the page and drops the token without waiting for the serve
     return [document.body.innerText, location.hash, document.title, sessionStorage.length];
   });
   expect(left).toEqual(["", "#/keys", "Keys – Cetera", 0]);
+  // The next test closes this page, which must not happen in the middle of its reload.
+  await button(page, "Log in").waitFor();
 });
 
 test("a save that completes after the token expired does not reveal its key", async () => {
