@@ -89,6 +89,19 @@ func nextValue(t *testing.T, watch clientv3.WatchChan, value string) {
 	want(t, "events", len(events), 1)
 }
 
+// nextResponses checks that the next responses of a watch have exactly one event each, with these values.
+func nextResponses(t *testing.T, watch clientv3.WatchChan, values ...string) {
+	t.Helper()
+	for _, value := range values {
+		response := <-watch
+		if err := response.Err(); err != nil {
+			t.Fatal(err)
+		}
+		want(t, "events", len(response.Events), 1)
+		want(t, "value", string(response.Events[0].Kv.Value), value)
+	}
+}
+
 // failure returns the error that ends a watch, which must not receive any more events.
 func failure(t *testing.T, watch clientv3.WatchChan) error {
 	t.Helper()
@@ -130,16 +143,60 @@ func TestWatchesContinueWhenAuthIsEnabled(t *testing.T) {
 		for _, key := range []string{"a", "b", "secret"} {
 			must(root.Put(ctx, key, "second"))(t)
 		}
-		nextValue(t, fresh, "second")
-		nextValue(t, busy, "second")
+		nextResponses(t, fresh, "second")
+		nextResponses(t, busy, "second")
 		failsWith(t, forbidden, "permission denied")
 		failsWith(t, nameless, "user name is empty")
 
 		must(root.AuthDisable(ctx))(t)
 		must(root.AuthEnable(ctx))(t)
 		must(root.Put(ctx, "b", "third"))(t)
-		nextValue(t, busy, "third")
+		nextResponses(t, busy, "third")
 	})
+}
+
+func TestAnIdleWatchSurvivesACompactionAndEnablingAuth(t *testing.T) {
+	withReader(t, nil, func(t *testing.T, root, app, _ *clientv3.Client) {
+		ctx := within(t)
+		idle, busy := app.Watch(ctx, "a"), app.Watch(ctx, "b")
+		must(root.Put(ctx, "b", "first"))(t)
+		revision := must(root.Put(ctx, "b", "second"))(t).Header.Revision
+		nextResponses(t, busy, "first", "second")
+		must(root.Compact(ctx, revision))(t)
+		must(root.Put(ctx, "other", ""))(t)
+		must(root.AuthEnable(ctx))(t)
+		must(root.Put(ctx, "a", "after"))(t)
+		must(root.Put(ctx, "b", "after"))(t)
+		nextValue(t, idle, "after")
+		nextResponses(t, busy, "after")
+	})
+}
+
+// The client resumes at its next endpoint, which does not know the watch.
+func TestAWatchWithSeveralEndpointsContinuesWhenAuthIsEnabled(t *testing.T) {
+	c, ctx := newCluster(t, "--bcrypt-cost=4"), within(t)
+	asRoot := func() *clientv3.Client {
+		settings := config(c.endpoints()...)
+		settings.Username, settings.Password = "root", "root"
+		return dial(t, settings)
+	}
+	root := asRoot()
+	must(root.UserAdd(ctx, "root", "root"))(t)
+	must(root.UserGrantRole(ctx, "root", "root"))(t)
+	before := must(root.Put(ctx, "a", "before the watch"))(t).Header.Revision
+	c.alike()
+	var watches []clientv3.WatchChan
+	for range 6 {
+		watches = append(watches, asRoot().Watch(ctx, "a"))
+	}
+	must(root.AuthEnable(ctx))(t)
+	must(root.Put(ctx, "a", "first"))(t)
+	must(root.Put(ctx, "a", "second"))(t)
+	for _, watch := range watches {
+		nextResponses(t, watch, "first", "second")
+	}
+	replayed := collect(t, asRoot().Watch(ctx, "a", clientv3.WithRev(before)), 3)
+	want(t, "first revision of a new watch", replayed[0].Kv.ModRevision, before)
 }
 
 func TestALostPermissionEndsOnlyItsWatch(t *testing.T) {

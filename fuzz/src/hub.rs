@@ -224,6 +224,7 @@ impl Harness {
                 2 => current + i64::from(input.u8() % 4),
                 _ => i64::from(input.u8() as i8),
             },
+            resumed_at: None,
             watch_id: if kind & 16 == 0 { 0 } else { i64::from(input.u8() % 8) },
             no_put: kind & 32 != 0,
             no_delete: kind & 64 != 0,

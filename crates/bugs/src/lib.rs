@@ -173,6 +173,8 @@ bugs! {
     AdviceCountsUnsynced = "advice-counts-unsynced",
     /// A member reports a restorable backup although a restore would choose another timeline.
     RestorableAsGuest = "restorable-as-guest",
+    /// A member whose log lags rejects lease renewals, although it can reach the leader.
+    LaggingMemberRejectsRenewals = "lagging-member-rejects-renewals",
 }
 
 impl Bug {

@@ -1,5 +1,8 @@
 //! Defines the rules of the Watch RPC that members and proxies share.
 
+#[doc(hidden)]
+pub mod resumptions;
+
 use crate::etcdserverpb::WatchResponse;
 
 /// The watch ID in responses that apply to the whole stream and in rejected create requests.

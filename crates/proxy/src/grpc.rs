@@ -46,7 +46,7 @@ use message::Body;
 pub use pages::http_paths;
 use pages::{COUNTS, Pages};
 use pool::Pool;
-use watch::Shares;
+use watch::{Interruptions, Shares};
 
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -80,6 +80,7 @@ struct Proxy {
     pool: Arc<Pool>,
     admission: Admission,
     shares: Shares,
+    interruptions: Interruptions,
     namespace: Namespace,
     members: Members,
     pages: Pages,
@@ -98,6 +99,7 @@ impl GrpcProxy {
             pool: Arc::clone(&pool),
             admission: Admission::new(&options.limits),
             shares: Shares::default(),
+            interruptions: Interruptions::new(),
             namespace: Namespace::new(options.namespace.clone().into()),
             members,
             pages: Pages::new(pool, tls),

@@ -15,6 +15,8 @@ pub(crate) struct Caller {
     /// Whether the caller is etcd's Go client (W-7).
     pub(crate) is_clientv3: bool,
     pub(crate) client: ClientId,
+    /// The connection, if the RPC is a client's Watch stream.
+    pub(crate) connection: Option<Arc<PeerIdentity>>,
     /// `None` if the RPC presents no credentials, which avoids an allocation.
     credentials: Option<Arc<Credentials>>,
 }
@@ -54,7 +56,7 @@ impl Caller {
         let peer = peer.filter(|peer| peer.common_name.is_some());
         let shows = token.is_some() || peer.is_some();
         let credentials = shows.then(|| Arc::new(Credentials { token, peer, account: None }));
-        Caller { is_internal, is_clientv3, client, credentials }
+        Caller { is_internal, is_clientv3, client, connection: None, credentials }
     }
 
     pub(crate) fn internal() -> Caller {

@@ -486,7 +486,7 @@ impl<N: NodeAccess> Services for RpcServices<N> {
         let applied_before = self.cx.published.applied_index;
         self.begin(out);
         self.is_member_busy = self.cx.published.applied_index > applied_before + QUIET_ENTRIES_MAX;
-        for call in self.admission.leaderless(&self.cx, now_ms) {
+        for call in self.admission.leaderless(&self.cx, &self.lease, now_ms) {
             self.cancel(call);
             self.cx.finish(call, Error::NoLeader);
         }

@@ -18,6 +18,8 @@
 //!   (W-12), or is notified of the compaction (W-6).
 //! - A response's header has a revision only if the watcher has been sent all its changes up to that revision, so a
 //!   client may resume after any header (W-11, W-15).
+//! - Each revision after a watcher's creation has its own response, whose header has that revision. The live watchers
+//!   of a stream all receive one revision before any receives the next (W-11).
 //! - The hub never reads a clock, accesses a file directly or drops an event.
 
 mod catch_up;
@@ -61,7 +63,7 @@ use self::ring::Ring;
 pub use self::table::StreamKey;
 use self::table::{Group, Slab, Stream};
 use self::targets::{Keys, Place};
-use self::watcher::{FRAGMENT, FROM_NOW, NO_DELETE, NO_PUT, NOTIFY, PREV_KV, QUIET, State, Watcher};
+use self::watcher::{FRAGMENT, NO_DELETE, NO_PUT, NOTIFY, PREV_KV, QUIET, State, Watcher};
 
 /// W-3.
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
@@ -86,7 +88,7 @@ pub struct HubOptions {
     pub ring_batches: usize,
     /// Bytes of changes that one catch-up slice reads.
     pub slice_bytes: usize,
-    /// Response size after which no further revision is added.
+    /// Response size after which no further revision of history is added.
     pub response_bytes: usize,
     /// Bytes sent to one stream per turn. The last response may exceed this.
     pub stream_turn_bytes: usize,
@@ -129,6 +131,10 @@ pub trait Sink {
     /// Sees each buffer of events once before it is sent, so that the sink can account for its memory.
     fn retain(&mut self, events: Bytes) -> Bytes {
         events
+    }
+    /// Returns whether the responses of this turn take so much memory that output counts as piling up.
+    fn is_flooded(&self) -> bool {
+        false
     }
 }
 
@@ -184,6 +190,8 @@ pub struct Create {
     pub fragment: bool,
     /// Whether to send progress notifications (W-16).
     pub progress_notify: bool,
+    /// The first revision to send, if this resumes a watcher whose stream the server ended.
+    pub resumed_at: Option<i64>,
 }
 
 impl Create {
@@ -413,10 +421,14 @@ impl Hub {
             (create.prev_kv, PREV_KV),
             (create.fragment, FRAGMENT),
             (create.progress_notify, NOTIFY | QUIET),
-            (start == 0, FROM_NOW),
         ];
         let flags = flags.iter().filter(|(set, _)| *set).fold(0, |flags, (_, flag)| flags | flag);
-        let start = if start == 0 { self.view.revision() + 1 } else { start };
+        let now = self.view.revision();
+        let (start, resumes_at, history) = match create.resumed_at {
+            Some(next) => (next, start, 0),
+            None if start == 0 => (now + 1, now, now),
+            None => (start, start, now),
+        };
         let from = match start {
             from if is_injected(Bug::FutureWatchOldEvents) => from.min(self.view.revision() + 1),
             from if is_injected(Bug::CompactedWatchBegins) => from.max(self.view.compacted()),
@@ -430,7 +442,8 @@ impl Hub {
         let (state, place) = (State::Unplaced { behind: false }, Place::default());
         self.key_bytes += keys.len();
         let keys = Arc::new(keys);
-        let watcher = Watcher { stream: stream.0, id, start, from, keys, flags, misses: 0, state, place };
+        let watcher =
+            Watcher { stream: stream.0, id, start, history, resumes_at, from, keys, flags, misses: 0, state, place };
         let watcher = self.watchers.insert(watcher);
         owner.watchers.insert(id, watcher);
         if create.progress_notify {
@@ -497,6 +510,8 @@ impl Hub {
             // Changes up to this revision have not yet reached the hub or a watcher that is catching up. They must be
             // sent before the response.
             self.progress_requests.push(stream.0);
+        } else if owner.slow == 0 {
+            owner.progress_repeats = owner.progress_repeats.saturating_add(1);
         }
     }
 
@@ -584,6 +599,9 @@ impl Hub {
     }
 
     fn send_progress(&mut self, stream: u32, sink: &mut impl Sink) {
+        for slot in self.streams.at(stream).watchers.values() {
+            self.watchers.at_mut(*slot).resumes_at = self.head;
+        }
         let head = Head::new(&self.origin, self.head - 1).id(NO_WATCHER);
         self.control(stream, &head, sink);
     }

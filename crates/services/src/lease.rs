@@ -54,6 +54,7 @@ struct PendingRenewal {
     lease: i64,
     /// The store revision when the request arrived. The header reflects the state before the renewal (L-5).
     revision: i64,
+    arrived_ms: u64,
     ttl: Option<i64>,
 }
 
@@ -107,7 +108,7 @@ impl<N: NodeAccess> Service<N> for Lease {
         };
         let number = stream.first + stream.waiting.len() as u64;
         let revision = cx.published.view.revision();
-        stream.waiting.push_back(PendingRenewal { lease, revision, ttl: None });
+        stream.waiting.push_back(PendingRenewal { lease, revision, arrived_ms: cx.node.now_ms(), ttl: None });
         self.next_renewal = slot.wrapping_add(1).max(RENEWAL_SLOTS);
         self.renewals.insert(CallId(slot), (call, number));
         if !is_checked {
@@ -149,6 +150,11 @@ pub(crate) fn resume<N: NodeAccess>(cx: &mut Context<N>, call: CallId, wait: Wai
 }
 
 impl Lease {
+    /// Returns when the oldest renewal arrived that a stream has not responded to.
+    pub(crate) fn waiting_since_ms(&self, call: CallId) -> Option<u64> {
+        Some(self.streams.get(&call)?.waiting.front()?.arrived_ms)
+    }
+
     /// Returns how many renewals a stream may have in flight. Once they take much memory, each gets an equal share.
     fn waiting_max<N: NodeAccess>(&self, cx: &Context<N>) -> usize {
         let total = self.renewals.len();
@@ -181,7 +187,7 @@ impl Lease {
         if let Some(renewing) = place.and_then(|at| stream.waiting.get_mut(at)) {
             renewing.ttl = Some(ttl);
         }
-        while let Some(&PendingRenewal { lease, revision, ttl: Some(ttl) }) = stream.waiting.front() {
+        while let Some(&PendingRenewal { lease, revision, ttl: Some(ttl), .. }) = stream.waiting.front() {
             stream.waiting.pop_front();
             stream.first += 1;
             cx.headers.put(revision, &mut cx.arena);

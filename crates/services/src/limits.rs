@@ -40,6 +40,8 @@ pub const PART_BYTES_MIN: usize = 16 << 10;
 pub const STREAM_OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The hub's threshold while memory is low. One healthy stream can have this much in flight.
 pub const LOW_WATCH_OUTPUT_BYTES_MAX: usize = 2 << 20;
+/// The hub's threshold for what one turn copies. Small responses are copied for each watcher.
+pub(crate) const TURN_WATCH_OUTPUT_BYTES_MAX: usize = 16 << 20;
 /// A thread's requests that are left unread because their clients are not reading responses. A memory limit may
 /// lower it.
 pub const UNREAD_BYTES_MAX: usize = 64 << 20;

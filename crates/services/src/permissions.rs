@@ -144,7 +144,12 @@ impl<N: NodeAccess> Context<N> {
     /// have been issued or revoked by an entry that the member has not applied yet.
     pub(crate) fn is_behind_token(&self, caller: &Caller, method: &Method) -> bool {
         let published = &self.published;
-        let token = caller.token().filter(|_| published.auth.is_enabled() && method.id != MethodId::Authenticate);
+        if !published.auth.is_enabled() {
+            // The client may be resuming because auth was enabled, which this member must know to continue its watches.
+            let may_resume = method.id == MethodId::Watch && caller.is_clientv3 && caller.token().is_some();
+            return may_resume && published.staleness(self.node.now_ms()).is_none();
+        }
+        let token = caller.token().filter(|_| method.id != MethodId::Authenticate);
         let Some(token) = token else { return false };
         if let Some(revision) = self.logins.claimed_revision(token) {
             return revision > published.auth.revision() || self.needs_current_password(method);

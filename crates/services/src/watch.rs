@@ -14,6 +14,7 @@
 mod ending;
 mod output;
 mod permission;
+mod resuming;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use cetera_state::auth::AuthStore;
 use self::ending::{OutdatedRevisions, retry};
 use self::output::{Ending, Output};
 use self::permission::{Subscriber, rejection};
+use self::resuming::Resuming;
 use crate::access::{NodeAccess, WorkKind};
 use crate::budget::WatcherState;
 use crate::calls::{Call, IdMap};
@@ -51,6 +53,7 @@ pub struct WatchService {
     /// The users and roles that all watchers have been checked against.
     auth: Arc<AuthStore>,
     outdated: OutdatedRevisions,
+    resuming: Resuming,
     /// The RPCs that end as soon as their large response, and the cancellations behind it, have been sent.
     closing: BTreeSet<CallId>,
     output: Output,
@@ -127,7 +130,9 @@ impl<N: NodeAccess> Service<N> for WatchService {
                     (Err(error), _) => (rejection(error), error.into()),
                 };
                 self.hub.reject(stream, request.start_revision, &reason, &mut self.output);
-                let WatchCreateRequest { key, range_end, .. } = request;
+                let (key, range_end) = (request.key.clone(), request.range_end.clone());
+                // The client gives up on this watcher, so its next request for these keys is a new watch.
+                self.recognize(cx, call, &mut create(request));
                 cx.out.push(Outbound::Rejected { call, key, range_end, status });
             }
             Some(RequestUnion::CancelRequest(request)) => {
@@ -170,6 +175,7 @@ impl WatchService {
             calls,
             auth,
             outdated: OutdatedRevisions::default(),
+            resuming: Resuming::default(),
             closing: BTreeSet::new(),
             output,
             is_subscribed: false,
@@ -193,12 +199,19 @@ impl WatchService {
 
     /// Creates a watcher if there is memory for it. Otherwise ends the stream, because clients treat a rejected watcher
     /// as final but reopen a stream that was unavailable.
-    fn create<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, stream: StreamKey, create: Create) {
+    fn create<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, stream: StreamKey, mut create: Create) {
         if call.0 < FIRST_INTERNAL_CALL
             && !cx.memory.admits_watcher(self.hub.watchers_of(stream), create.memory_bytes())
         {
             let status = cx.memory.exhausted();
             return self.interrupt(cx, call, status);
+        }
+        if !self.recognize(cx, call, &mut create) && self.redirects(call, &create) {
+            return self.interrupt(
+                cx,
+                call,
+                other(Code::Unavailable, "etcdserver: watch may have to resume on another member"),
+            );
         }
         self.hub.create(stream, create, &mut self.output);
         self.update_charge(cx);
@@ -249,6 +262,7 @@ impl WatchService {
         if std::mem::take(&mut self.is_load_rejected) {
             self.hub.end_load();
         }
+        self.resuming.tick(now_ms);
         self.hub.tick(now_ms, &mut self.output);
     }
 
@@ -328,6 +342,9 @@ impl WatchService {
     /// Sends a stream's pending output and then ends it.
     fn finish<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, status: Status) {
         if let Some(key) = self.stream_of(call) {
+            if status.code == Code::Unavailable as u32 {
+                self.expect_resumption(cx, call, key);
+            }
             self.output.seal(key);
             self.output.hand_over(&mut cx.out);
             self.close(call);
@@ -359,7 +376,8 @@ fn create(request: WatchCreateRequest) -> Create {
         prev_kv: request.prev_kv,
         fragment: request.fragment,
         progress_notify: request.progress_notify,
-        key: request.key,
+        resumed_at: None,
+        key: if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key },
         range_end: request.range_end,
     }
 }

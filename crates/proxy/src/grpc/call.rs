@@ -57,7 +57,7 @@ pub(super) async fn serve(
     answers::spawn(admission, |answers| async move {
         let Relay { proxy, caller, .. } = &relay;
         match method.id {
-            MethodId::Watch => watch::serve(&proxy.shares, caller, &proxy.namespace, requests, &answers).await,
+            MethodId::Watch => watch::serve(proxy, caller, requests, &answers).await,
             MethodId::LeaseKeepAlive => renew::serve(caller, requests, &answers).await,
             MethodId::RangeStream | MethodId::Snapshot => relay.stream(requests.only().await?, &answers).await,
             _ => server_stream(proxy, caller, method.id, requests, &answers).await,

@@ -10,6 +10,7 @@
 //! - The cluster may be restored while a watch is interrupted. Such a watch cannot be joined until it has resumed, and
 //!   then offers only what it has received since.
 
+mod compaction;
 mod delivery;
 mod ending;
 mod fragments;
@@ -27,6 +28,7 @@ use bytes::Bytes;
 
 use super::caller::Metadata;
 use super::pool::lock;
+pub(super) use ending::Interruptions;
 use share::{Place, Share, Waker};
 pub(super) use stream::serve;
 

@@ -213,3 +213,20 @@ async fn a_connection_to_a_vanished_member_is_replaced_without_pings() {
     let error = timeout(PATIENCE, renewals.message()).await.expect("in time").expect_err("the ping times out");
     assert_eq!(error.message, "no response to a keepalive ping within 2s");
 }
+
+/// W-11.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_changes_during_a_failover_arrive_one_revision_at_a_time() {
+    let _turn = TURN.lock().await;
+    let server = Server::start().expect("a member");
+    let ((first, first_runs), (second, second_runs)) = (relay(&server, true).await, relay(&server, false).await);
+    let mut watches = Watches::open(&client(proxy(&[&first, &second], options()).await)).await;
+    watches.create("k", 0).await;
+    first_runs.send_replace(false);
+    put(&server, "k", 3).await;
+    second_runs.send_replace(true);
+    for expected in 2..5 {
+        let response = watches.next().await;
+        assert_eq!((event_revisions(&response), revision(&response)), (vec![expected], expected));
+    }
+}

@@ -9,7 +9,7 @@ use cetera_mvcc::{LargeRevision, LogError};
 use super::loads::Reader;
 use super::table::StreamKey;
 use super::transfer::{Limits, Output, Step, Transfer};
-use super::watcher::{FRAGMENT, FROM_NOW, QUIET, State, filter};
+use super::watcher::{FRAGMENT, State, filter};
 use super::{Failure, Hub, Part, Sink};
 use crate::limits::COMPACTED_REVISION_MS;
 
@@ -95,11 +95,11 @@ impl Hub {
             }
             Step::Output(output) => output,
         };
-        if let Some(watcher) = transfer.watcher {
-            self.watchers.at_mut(watcher).flags &= !(QUIET | FROM_NOW);
+        let is_last = offset + data.len() == len;
+        if let Some(watcher) = transfer.watcher.filter(|_| is_last && !is_fragment) {
+            self.watchers.at_mut(watcher).sent(transfer.revision());
         }
         owner.sent(self.turn, data.len());
-        let is_last = offset + data.len() == len;
         owner.full = !is_last;
         if data.len() == len {
             let data = sink.retain(data);

@@ -12,8 +12,8 @@ use super::loads::{Lookahead, MISSES_MAX, Reader};
 use super::previous::Retained;
 use super::table::StreamKey;
 use super::targets::Target;
-use super::watcher::{FRAGMENT, FROM_NOW, NO_DELETE, NO_PUT, PREV_KV, QUIET, State, VARIANT};
-use super::{Failure, Hub, LIVE, Sink, Sizes};
+use super::watcher::{FRAGMENT, NO_DELETE, NO_PUT, PREV_KV, State, VARIANT};
+use super::{BACKLOG_DIVISOR, Failure, Hub, LIVE, Sink, Sizes};
 
 /// Live watchers share one buffer, so their responses are encoded at once up to this many parts instead of one.
 const LIVE_PARTS: usize = 16;
@@ -26,6 +26,8 @@ struct Body {
     variant: u8,
     /// Index of the first hit included.
     start: usize,
+    /// Index of the first hit that is not history, and so cannot share a response with another revision.
+    history_end: usize,
     chunks: Vec<Chunk>,
     /// Index of the first hit that is not in `chunks`.
     end: usize,
@@ -43,8 +45,9 @@ impl Body {
 
 /// One response without its watch ID.
 struct Chunk {
-    /// The first revision in the response.
+    /// The first and last revisions in the response.
     first: i64,
+    last: i64,
     count: u64,
     head: Head,
     events: Bytes,
@@ -54,8 +57,8 @@ struct Chunk {
 pub(super) struct Pass<'a> {
     pub(super) group: u8,
     pub(super) events: &'a [&'a EventRec],
-    /// The last revision that a catch-up pass has read, which is the header revision of each watcher's last response.
-    /// All other responses have the revision of their last event (W-11).
+    /// The last revision that a catch-up pass has read, which is the header revision of each watcher's last response,
+    /// if that is history. All other responses have the revision of their last event (W-11).
     pub(super) through: Option<i64>,
 }
 
@@ -89,7 +92,7 @@ impl Encoder<'_> {
             let split = if is_injected(Bug::TxnSplitForWatcher) {
                 main == last
             } else {
-                main != last && out.len() >= self.response_bytes
+                main != last && (body.end >= body.history_end || out.len() >= self.response_bytes)
             };
             if count > 0 && split {
                 break;
@@ -116,9 +119,10 @@ impl Encoder<'_> {
         }
         let encoded = out.len() + discarded;
         if count > 0 {
-            let revision = self.pass.through.filter(|_| body.end == hits.len()).unwrap_or(last);
+            let ends_history = body.end == hits.len() && body.end <= body.history_end;
+            let revision = self.pass.through.filter(|_| ends_history).unwrap_or(last);
             let head = Head::new(self.origin, revision);
-            body.chunks.push(Chunk { first, count, head, events: sink.retain(out.freeze()) });
+            body.chunks.push(Chunk { first, last, count, head, events: sink.retain(out.freeze()) });
         }
         Ok(encoded)
     }
@@ -205,28 +209,39 @@ impl Hub {
 
     /// Sends each watcher in a group the matching changes that it has not seen.
     pub(super) fn serve(&mut self, pass: Pass<'_>, sink: &mut impl Sink) {
-        let mut events = pass.events;
-        while let Some((at, large)) = events.iter().enumerate().find_map(|(at, it)| Some((at, it.large.as_ref()?))) {
-            self.serve_events(Pass { events: &events[..at], through: None, ..pass }, sink);
-            self.serve_large(pass.group, large);
-            events = &events[at + 1..];
+        let event_bytes: usize = pass.events.iter().map(|event| event.event.len()).sum();
+        let mut budget = PASS_PARTS * self.options.part_bytes + 2 * event_bytes;
+        let go_together = |one: &&EventRec, next: &&EventRec| {
+            one.large.is_none()
+                && next.large.is_none()
+                && (pass.group != LIVE || one.revision.main == next.revision.main)
+        };
+        let mut runs = pass.events.chunk_by(go_together).peekable();
+        while let Some(events) = runs.next() {
+            let through = pass.through.filter(|_| runs.peek().is_none());
+            match &events[0].large {
+                Some(large) => self.serve_large(pass.group, large),
+                None => self.serve_events(Pass { events, through, ..pass }, &mut budget, sink),
+            }
         }
-        self.serve_events(Pass { events, ..pass }, sink);
     }
 
-    fn serve_events(&mut self, pass: Pass<'_>, sink: &mut impl Sink) {
+    fn serve_events(&mut self, pass: Pass<'_>, budget: &mut usize, sink: &mut impl Sink) {
         let group = usize::from(pass.group);
-        let mut budget = PASS_PARTS * self.options.part_bytes;
-        let mut targets = std::mem::take(Arc::make_mut(&mut self.groups[group].targets));
+        let targets = Arc::make_mut(&mut self.groups[group].targets);
         for (position, event) in pass.events.iter().enumerate() {
             targets.hit(&event.key, position as u32);
-            budget += 2 * event.event.len();
         }
-        let mut deferred = Deferred { budget, ..Deferred::default() };
         let touched = targets.take_touched();
+        if touched.is_empty() {
+            return targets.recycle(touched);
+        }
+        let mut targets = std::mem::take(targets);
+        let mut deferred = Deferred { budget: *budget, ..Deferred::default() };
         for target in &touched {
             self.serve_target(pass, targets.target(*target), &mut deferred, sink);
         }
+        *budget = deferred.budget;
         targets.recycle(touched);
         *Arc::make_mut(&mut self.groups[group].targets) = targets;
         for (watcher, from) in deferred.parked {
@@ -264,6 +279,8 @@ impl Hub {
             };
             let Some(first) = hits.get(start) else { continue };
             let stream = self.streams.at_mut(watcher.stream);
+            let turn_bytes =
+                if sink.is_flooded() { self.options.part_bytes.div_ceil(BACKLOG_DIVISOR) } else { turn_bytes };
             // While any watcher of a stream is behind, park its live watchers too, so that all catch up in turn.
             // Otherwise the live ones could use the stream's whole budget and starve the others.
             if !stream.has_capacity(turn, turn_bytes) || (pass.group == LIVE && stream.behind > 0) {
@@ -271,11 +288,18 @@ impl Hub {
                 continue;
             }
             let variant = watcher.flags & VARIANT;
-            let known = bodies.iter().position(|body| body.variant == variant && body.start == start);
+            let history_end = match main(*first) <= watcher.history {
+                true => hits.partition_point(|hit| main(*hit) <= watcher.history),
+                false => 0,
+            };
+            let known = bodies
+                .iter()
+                .position(|body| (body.variant, body.start, body.history_end) == (variant, start, history_end));
             let known = known.unwrap_or_else(|| {
                 bodies.push(Body {
                     variant,
                     start,
+                    history_end,
                     chunks: Vec::new(),
                     end: start,
                     ends_at_large: false,
@@ -322,7 +346,7 @@ impl Hub {
                     deferred.parked.push((*slot, chunk.first));
                     break;
                 }
-                watcher.flags &= !(QUIET | FROM_NOW);
+                watcher.sent(chunk.last);
                 watcher.misses = 0;
                 let key = StreamKey(watcher.stream);
                 self.scratch.copy_with_id(&chunk.head, watcher.id);
@@ -358,8 +382,9 @@ impl Hub {
                 continue;
             }
             self.streams.at_mut(stream).progress_revision = None;
+            let repeats = std::mem::take(&mut self.streams.at_mut(stream).progress_repeats);
             if self.has_begun(stream, self.head - 1) {
-                self.send_progress(stream, sink);
+                (0..=repeats).for_each(|_| self.send_progress(stream, sink));
             }
         }
     }

@@ -41,6 +41,8 @@ pub(super) struct Stream {
     pub(super) sent_bytes: usize,
     /// The revision that a pending progress request waits for.
     pub(super) progress_revision: Option<i64>,
+    /// Further requests that arrived while no watcher was slow. etcd responds to each of those.
+    pub(super) progress_repeats: u8,
     /// When the last progress request arrived, and how many have come in quick succession.
     pub(super) requested_ms: u64,
     pub(super) requests: u8,

@@ -22,8 +22,6 @@ pub(super) const FRAGMENT: u8 = 1 << 3;
 pub(super) const NOTIFY: u8 = 1 << 4;
 /// No event has been sent in the current notification interval.
 pub(super) const QUIET: u8 = 1 << 5;
-/// The request had no start revision, and no event has been sent since.
-pub(super) const FROM_NOW: u8 = 1 << 6;
 
 /// Returns the filter for a watcher with these keys and flags.
 pub(super) fn filter(keys: &Keys, flags: u8) -> ChangeFilter<'_> {
@@ -41,6 +39,10 @@ pub(super) struct Watcher {
     pub(super) id: i64,
     /// The first revision that the client requested.
     pub(super) start: i64,
+    /// The store's revision at the watcher's creation. Only changes up to it may share a response (W-11).
+    pub(super) history: i64,
+    /// The start revision with which clientv3 would resume. It can be one less than `start`, unlike other clients'.
+    pub(super) resumes_at: i64,
     /// Changes before this revision are skipped, because they were not requested or have been sent.
     pub(super) from: i64,
     pub(super) keys: Arc<Keys>,
@@ -53,6 +55,17 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
+    /// Records that the events up to `revision` have been sent.
+    pub(super) fn sent(&mut self, revision: i64) {
+        self.flags &= !QUIET;
+        self.resumes_at = revision + 1;
+    }
+
+    /// Returns the start revision with which the client would resume.
+    pub(super) fn resume_revision(&self, is_clientv3: bool) -> i64 {
+        if is_clientv3 { self.resumes_at } else { self.resumes_at.max(self.start) }
+    }
+
     /// Returns whether the watcher wants notifications, and could resume after the hub's last `revision`.
     pub(super) fn may_be_notified(&self, revision: i64) -> bool {
         self.flags & NOTIFY != 0 && self.state == State::Live && self.start <= revision + 1

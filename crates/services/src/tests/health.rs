@@ -79,3 +79,27 @@ fn a_health_watch_gets_each_change_unless_it_is_full() {
     harness.set_stale(false);
     assert!(harness.statuses(call).is_empty());
 }
+
+#[test]
+fn a_stale_member_keeps_a_renewal_stream_until_the_leader_stops_responding() {
+    let mut harness = Harness::new();
+    let lag = |harness: &mut Harness, elections| {
+        for _ in 0..elections {
+            harness.node.0.borrow_mut().now_ms += 1_000;
+            harness.set_stale(true);
+        }
+    };
+    let metadata = CallMetadata { has_leader: Some("true".into()), ..Default::default() };
+    let watch = harness.frontend.open("/etcdserverpb.Watch/Watch", metadata.clone());
+    let old = harness.frontend.open("/etcdserverpb.Lease/LeaseKeepAlive", metadata.clone());
+    harness.turn();
+    lag(&mut harness, 5);
+    let new = harness.frontend.open("/etcdserverpb.Lease/LeaseKeepAlive", metadata);
+    harness.frontend.send(new, &LeaseKeepAliveRequest { id: 1 });
+    harness.frontend.turn(&mut Vec::new());
+    let ended = || Some(Error::NoLeader.into());
+    for (elections, statuses) in [(2, [ended(), None, None]), (1, [ended(), None, ended()])] {
+        lag(&mut harness, elections);
+        assert_eq!([watch, old, new].map(|call| harness.frontend.response(call).status.clone()), statuses);
+    }
+}

@@ -43,6 +43,9 @@ impl WatchService {
         if !self.auth.is_enabled() {
             return;
         }
+        if !was_enabled {
+            self.resuming.on_auth_enabled(cx.published.view.revision(), cx.node.now_ms());
+        }
         let mut calls: Vec<CallId> = self.calls.keys().filter(|call| !self.closing.contains(call)).copied().collect();
         calls.sort_unstable();
         for call in calls {

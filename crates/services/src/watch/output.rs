@@ -25,6 +25,8 @@ pub(super) struct Output {
     /// Output that precedes the unsealed messages of its stream.
     sealed: Vec<Outbound>,
     ended: Vec<(CallId, Ending)>,
+    /// The bytes that were copied into responses in this turn.
+    copied: usize,
     memory: Memory,
 }
 
@@ -95,6 +97,7 @@ impl Output {
         let mut touched = std::mem::take(&mut self.touched);
         touched.drain(..).for_each(|key| self.seal(key));
         self.touched = touched;
+        self.copied = 0;
         self.hand_over(out);
     }
 
@@ -109,6 +112,7 @@ impl Output {
 
 impl Sink for Output {
     fn response(&mut self, stream: StreamKey, head: &[u8], events: &Bytes) {
+        self.copied += head.len() + if Framed::shares(events) { 0 } else { events.len() };
         let framed = &mut self.stream(stream).framed;
         let is_first = framed.is_empty();
         framed.push(head, events);
@@ -140,5 +144,9 @@ impl Sink for Output {
     fn retain(&mut self, events: Bytes) -> Bytes {
         // Shorter buffers are copied, and counted when their stream's messages are sealed.
         if Framed::shares(&events) { self.memory.attach(events.len(), events) } else { events }
+    }
+
+    fn is_flooded(&self) -> bool {
+        self.copied > limits::TURN_WATCH_OUTPUT_BYTES_MAX
     }
 }

@@ -14,7 +14,7 @@ use crate::status::Error;
 
 /// The client of a watch stream.
 pub(super) struct Subscriber {
-    caller: Caller,
+    pub(super) caller: Caller,
     /// The user that the caller has logged in as. `None` if all its watchers were created while auth was disabled.
     account: Option<Account>,
 }

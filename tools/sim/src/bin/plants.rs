@@ -76,6 +76,7 @@ fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
         | Bug::HealthyWithFullDisk
         | Bug::AdviceCountsUnsynced => return vec![Plan::auto(seed)],
         Bug::RestorableAsGuest => return vec![Plan { backup: true, ..Plan::runbook(seed) }],
+        Bug::LaggingMemberRejectsRenewals => return vec![Plan::networks(seed)],
         _ => {}
     }
     if needs_runbook(bug) {

@@ -110,7 +110,9 @@ impl Host {
                 frontend.by_connection.insert((conn, call), id);
                 let identity = || PeerIdentity { address: format!("client-{}", conn.0), common_name: None }.into();
                 let peer = core.limits.is_some().then(identity);
-                let metadata = CallMetadata { token, peer, ..CallMetadata::default() };
+                // Go's client always requires a leader for its renewals.
+                let has_leader = (method == MethodId::LeaseKeepAlive).then(|| "true".into());
+                let metadata = CallMetadata { token, peer, has_leader, ..CallMetadata::default() };
                 frontend.inbound.push(Inbound::Open { call: id, method: method.method(), metadata });
                 frontend.inbound.push(Inbound::Message { call: id, body });
                 if half_close {

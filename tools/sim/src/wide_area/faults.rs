@@ -1,12 +1,14 @@
 //! Injects the faults of a wide-area run, and checks what each of them requires.
 
+use cetera_check::history::Response;
+
 use super::{SECOND_US, Step, WideArea};
 use crate::network::LinkFaults;
-use crate::scenario::{ScriptError, put};
+use crate::scenario::{ScriptError, grant, keep_alive, put};
 
 type Fault = fn(&mut WideArea) -> Step;
 
-pub(super) const MENU: [(&str, Fault); 8] = [
+pub(super) const MENU: [(&str, Fault); 9] = [
     ("resets", WideArea::reset_connections),
     ("thin-link", WideArea::catch_up_over_thin_link),
     ("black-hole", WideArea::drop_large_packets),
@@ -15,6 +17,7 @@ pub(super) const MENU: [(&str, Fault); 8] = [
     ("crash", WideArea::crash_leader),
     ("move-leader", WideArea::choose_leader),
     ("minority-lost", WideArea::lose_minority),
+    ("bulk-import", WideArea::renew_behind_import),
 ];
 
 const VALUE_BYTES: usize = 100_000;
@@ -61,6 +64,34 @@ impl WideArea {
         }
         if !self.has_served_since(leader, began_us) {
             return Err(ScriptError("the leader did not serve while the member caught up".to_owned()));
+        }
+        self.change_links(member, |link| link.bytes_per_s = None);
+        self.await_placement()
+    }
+
+    /// Imports more than a thin link carries in two TTLs. A client of the member behind it must keep its lease.
+    fn renew_behind_import(&mut self) -> Step {
+        const TTL: i64 = 10;
+        let (leader, lease) = (self.script.leader()?, self.script.now_us() as i64);
+        let member = self.rng.pick(&self.script.others(&[leader]));
+        self.change_links(member, |link| link.bytes_per_s = Some(50_000));
+        for _ in 0..VALUES {
+            let value = self.script.long_value(VALUE_BYTES);
+            self.script.send(leader, put("large", value, 0));
+        }
+        // The member does not even learn of the lease until it has caught up.
+        self.script.call_with_retry(leader, &grant(lease, TTL))?;
+        let mut was_stale = false;
+        for _ in 0..TTL {
+            self.script.wait_us(2 * SECOND_US);
+            was_stale |= self.script.is_stale(member);
+            let response = self.script.call_with_retry(member, &keep_alive(lease))?;
+            if !matches!(response, Response::LeaseKeepAlive(renewed) if renewed.ttl > 0) {
+                return Err(ScriptError(format!("a lease was lost through m{member}, which reaches the leader")));
+            }
+        }
+        if !was_stale {
+            return Err(ScriptError(format!("m{member} lagged without becoming stale")));
         }
         self.change_links(member, |link| link.bytes_per_s = None);
         self.await_placement()

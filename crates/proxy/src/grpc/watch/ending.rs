@@ -3,16 +3,48 @@
 //! Clients give up on a canceled watch, and clientv3 does not even report the reason. After `Unavailable`, they log in
 //! again and resume all watches of the stream, and report each one that is then rejected.
 
-use std::time::Duration;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use cetera_etcd::Code;
 use cetera_etcd::raw::Status;
 use cetera_proto::etcdserverpb::{ResponseHeader, WatchResponse};
+use cetera_proto::watch::resumptions::Resumptions;
 use cetera_proto::watch::{RELOGIN_MS, is_invalidation, reason_message, resumable_revision};
 
-use crate::grpc::caller::{Caller, LOGIN_ERRORS};
+use super::Spec;
+use super::compaction::Compaction;
+use crate::grpc::caller::{Caller, LOGIN_ERRORS, Route};
+use crate::grpc::pool::lock;
 
 const OLD_TOKEN: &str = "etcdserver: revision of auth store is old";
+
+/// What the proxy needs to end streams so that their watches continue unnoticed.
+pub(in crate::grpc) struct Interruptions {
+    pub(super) compaction: Compaction,
+    resumptions: Mutex<Resumptions<Route>>,
+    started: Instant,
+}
+
+impl Interruptions {
+    pub(in crate::grpc) fn new() -> Interruptions {
+        Interruptions { compaction: Compaction::default(), resumptions: Mutex::default(), started: Instant::now() }
+    }
+
+    /// Records that the client will ask for the revision `start`, but needs the changes from `next` on.
+    pub(super) fn expect(&self, caller: &Caller, spec: &Spec, start: i64, next: i64) {
+        lock(&self.resumptions).expect(&caller.route, (&spec.key, &spec.range_end, start), next, self.now_ms());
+    }
+
+    /// Returns the revision at which a watch continues, if its request was expected.
+    pub(super) fn take(&self, caller: &Caller, spec: &Spec, start: i64) -> Option<i64> {
+        lock(&self.resumptions).take(&caller.route, (&spec.key, &spec.range_end, start), self.now_ms())
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+}
 
 /// Returns the status that ends the stream, if the client must not simply receive the cancellation of a running watch.
 pub(super) fn interruption(caller: &Caller, end: &WatchResponse) -> Option<Status> {

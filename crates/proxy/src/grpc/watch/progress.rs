@@ -74,7 +74,7 @@ impl Progress {
             }
         }
         self.pending.pop_front();
-        readers.values_mut().for_each(|reader| reader.reported = self.goal);
+        readers.values_mut().for_each(|reader| reader.report(self.goal));
         Some(self.goal)
     }
 }

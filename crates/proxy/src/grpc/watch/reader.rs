@@ -20,8 +20,10 @@ pub(super) struct Reader {
     pub(super) next: i64,
     /// The client would resume after this revision. It is less than `next`.
     pub(super) reported: i64,
-    /// The store's revision at the creation of a watch without a start revision.
-    pub(super) created_at: Option<i64>,
+    /// Whether clientv3 would instead resume at `reported`, as it does until a watch from now on gets a response.
+    pub(super) repeats: bool,
+    /// The store's revision at the watch's creation. Only changes up to it may share a response (W-11).
+    pub(super) history: i64,
     /// The highest value of `next` before a rewind. A compaction up to this revision does not cancel the watch.
     pub(super) rewound_from: i64,
     /// The member has rejected the client's token, so the stream is about to end.
@@ -38,10 +40,14 @@ impl Reader {
         }
     }
 
-    /// Returns whether clientv3 would resume before `next`. Until its first response, it resumes a watch without a
-    /// start revision at the revision of its creation, not after it.
-    pub(super) fn would_resume_early(&self) -> bool {
-        self.reported + 1 < self.next || self.created_at == Some(self.reported)
+    /// Returns the start revision with which the client would resume.
+    pub(super) fn resumes_at(&self) -> i64 {
+        self.reported + i64::from(!self.repeats)
+    }
+
+    /// Records a response that is complete up to `revision`.
+    pub(super) fn report(&mut self, revision: i64) {
+        (self.reported, self.repeats) = (revision, false);
     }
 
     /// Continues on a new upstream watch.
@@ -64,7 +70,22 @@ impl Reader {
 
     /// Returns the part of a response that is new to the client and not after the revision `limit`. Holds the response
     /// if it goes beyond `limit`.
-    pub(super) fn read(&mut self, fragments: Fragments, limit: i64) -> Vec<Delivery> {
+    pub(super) fn read(&mut self, mut fragments: Fragments, limit: i64) -> Vec<Delivery> {
+        let mut responses = Vec::new();
+        // A member merges revisions for an upstream watch that has resumed, although the client has kept up.
+        loop {
+            let unread = |part: &WatchResponse| {
+                part.events.get(part.events.partition_point(|event| revision(event) < self.next)).map(revision)
+            };
+            let through = fragments.iter().find_map(unread).map_or(limit, |first| first.max(self.history).min(limit));
+            responses.append(&mut self.read_one(fragments, through));
+            let Some(rest) = self.held.take_if(|_| through < limit) else { return responses };
+            fragments = rest;
+        }
+    }
+
+    /// Like [`Reader::read`], but returns at most one response or its fragments.
+    fn read_one(&mut self, fragments: Fragments, limit: i64) -> Vec<Delivery> {
         let (header, last) = (header(&fragments), last_revision(&fragments));
         let reached = last.unwrap_or(header.revision);
         let response = |events| Delivery {
@@ -90,11 +111,11 @@ impl Reader {
             following = first;
         }
         if let Some(revision) = responses.last().and_then(|last| last.events().last()).map(revision) {
-            self.reported = revision;
-        } else if last.is_none() && (self.reported..=limit).contains(&reached) {
+            self.report(revision);
+        } else if last.is_none() && self.spec.progress_notify && (self.reported..=limit).contains(&reached) {
             // A periodic progress notification.
             responses.push(response((0, 0..0)));
-            self.reported = reached;
+            self.report(reached);
         }
 
         self.next = self.next.max(reached.min(limit) + 1);

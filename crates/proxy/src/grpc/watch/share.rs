@@ -19,7 +19,7 @@ use crate::grpc::pool::lock;
 
 /// Buffer limits, which absorb short bursts.
 const BUFFER_BYTES: usize = 4 << 20;
-const BUFFER_RESPONSES: usize = 1_024;
+const BUFFER_RESPONSES: usize = 8_192;
 /// Replaces [`BUFFER_BYTES`] for an unshared watch while memory is low.
 const LOW_BUFFER_BYTES: usize = 64 << 10;
 /// The same while it replays history. One full response from a member exceeds it.

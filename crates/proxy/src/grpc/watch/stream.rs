@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cetera_etcd::Client;
-use cetera_etcd::raw::{Namespace, RetryPolicy, Status};
+use cetera_etcd::raw::{RetryPolicy, Status};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{
     ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
@@ -19,7 +19,8 @@ use super::ending::{before, cancellation, interruption, must_log_in, outdated_lo
 use super::progress::Progress;
 use super::reader::Reader;
 use super::share::{End, Found, Place, Waker, header};
-use super::{NO_ID, Shares, Spec, upstream};
+use super::{NO_ID, Spec, upstream};
+use crate::grpc::Proxy;
 use crate::grpc::answers::ResponseWriter;
 use crate::grpc::caller::{Caller, Retry};
 use crate::grpc::message::Requests;
@@ -33,17 +34,15 @@ const ANCHOR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves the stream until it fails.
 pub(in crate::grpc) async fn serve(
-    shares: &Shares,
+    proxy: &Proxy,
     caller: &Caller,
-    namespace: &Namespace,
     mut requests: Requests,
     answers: &ResponseWriter,
 ) -> Result<(), Status> {
     let (ready, mut woken) = mpsc::unbounded_channel();
     let mut stream = Stream {
-        shares,
+        proxy,
         caller,
-        namespace,
         answers,
         ready,
         queue: VecDeque::new(),
@@ -69,9 +68,8 @@ pub(in crate::grpc) async fn serve(
         }
         stream.run_queue().await?;
         if let Some(status) = stream.interruption.take() {
-            if caller.is_clientv3 {
-                stream.anchor(&mut woken).await?;
-            }
+            stream.anchor(&mut woken).await?;
+            stream.expect_resumption();
             return Err(status);
         }
         stream.send_progress().await?;
@@ -79,9 +77,8 @@ pub(in crate::grpc) async fn serve(
 }
 
 struct Stream<'a> {
-    shares: &'a Shares,
+    proxy: &'a Proxy,
     caller: &'a Caller,
-    namespace: &'a Namespace,
     answers: &'a ResponseWriter,
     /// Receives the keys of readers that have news.
     ready: mpsc::UnboundedSender<u64>,
@@ -109,6 +106,8 @@ enum Queued {
 struct Creation {
     id: i64,
     start_revision: i64,
+    /// The first revision to send, if this resumes a watch whose stream the proxy ended.
+    resumed_at: Option<i64>,
     spec: Arc<Spec>,
     place: Place,
     waker: Waker,
@@ -137,14 +136,16 @@ impl Stream<'_> {
             // Members do the same.
             create.key = vec![0].into();
         }
-        self.namespace.prefix_range(&mut create.key, &mut create.range_end)?;
+        self.proxy.namespace.prefix_range(&mut create.key, &mut create.range_end)?;
         let WatchCreateRequest { key, range_end, filters, prev_kv, progress_notify, fragment, .. } = create;
         let metadata = self.caller.metadata.clone();
         let spec = Arc::new(Spec { metadata, key, range_end, filters, prev_kv, progress_notify, fragment });
         self.next_key += 1;
         let waker = Waker { ready: self.ready.clone(), reader: self.next_key };
-        let place = upstream::begin(self.caller, &spec, create.start_revision, &waker);
-        Ok(Creation { id: create.watch_id, start_revision: create.start_revision, spec, place, waker })
+        let start_revision = create.start_revision;
+        let resumed_at = self.proxy.interruptions.take(self.caller, &spec, start_revision);
+        let place = upstream::begin(self.caller, &spec, resumed_at.unwrap_or(start_revision), &waker);
+        Ok(Creation { id: create.watch_id, start_revision, resumed_at, spec, place, waker })
     }
 
     /// Completes requests, up to the first creation that is still pending.
@@ -158,6 +159,7 @@ impl Stream<'_> {
                     Some(Err(End::Canceled(rejection))) => {
                         self.interruption = outdated_login(self.caller, creation.start_revision, &rejection);
                         if self.interruption.is_some() {
+                            self.queue.push_front(Queued::Create(creation));
                             break;
                         }
                         let header = rejection.header.map(|header| before(header, creation.start_revision));
@@ -177,7 +179,7 @@ impl Stream<'_> {
     }
 
     async fn create(&mut self, creation: Creation, header: ResponseHeader) -> Result<(), Status> {
-        let Creation { mut id, start_revision, spec, place, waker } = creation;
+        let Creation { mut id, start_revision, resumed_at, spec, place, waker } = creation;
         let created =
             WatchResponse { header: Some(before(header, start_revision)), created: true, ..Default::default() };
         if id == 0 {
@@ -194,23 +196,24 @@ impl Stream<'_> {
                 .await;
         }
         self.observe(header);
-        let (key, next) = (waker.reader, if start_revision == 0 { header.revision + 1 } else { start_revision });
+        let key = waker.reader;
+        let next = resumed_at.unwrap_or(if start_revision == 0 { header.revision + 1 } else { start_revision });
         self.keys.insert(id, key);
-        let (reported, created_at) = (next - 1, (start_revision == 0).then_some(header.revision));
         let mut reader = Reader {
             id,
             spec,
             place,
             waker,
             next,
-            reported,
-            created_at,
+            reported: next - 1,
+            repeats: self.caller.is_clientv3 && next != start_revision,
+            history: if resumed_at.is_some() { 0 } else { header.revision },
             rewound_from: 0,
             is_rejected: false,
             held: None,
         };
         if start_revision == 0 {
-            reader.settle(self.shares);
+            reader.settle(&self.proxy.shares);
         }
         self.readers.insert(key, reader);
         self.answers.send(&WatchResponse { watch_id: id, ..created }).await?;
@@ -252,8 +255,8 @@ impl Stream<'_> {
         Ok(())
     }
 
-    /// Tells clientv3 how far each watch has come, before the stream fails and the client resumes. It could otherwise
-    /// resume at a compacted revision, or receive a change from before a watch was created.
+    /// Sends a progress notification to the watches that would otherwise resume at a compacted revision, or have asked
+    /// for notifications. Other programs may not expect a response without events.
     async fn anchor(&mut self, woken: &mut mpsc::UnboundedReceiver<u64>) -> Result<(), Status> {
         let deadline = Instant::now() + ANCHOR_TIMEOUT;
         let goal = timeout_at(deadline, self.store_header()).await.ok().flatten().map_or(0, |header| header.revision);
@@ -272,11 +275,31 @@ impl Stream<'_> {
                 awaited.remove(&key);
             }
         }
-        for reader in self.readers.values().filter(|reader| reader.would_resume_early()) {
-            let header = Some(ResponseHeader { revision: reader.next - 1, ..self.header });
-            self.answers.send(&WatchResponse { header, watch_id: reader.id, ..Default::default() }).await?;
+        if self.readers.values().all(|reader| reader.resumes_at() == reader.next) {
+            return Ok(());
+        }
+        let compacted = self.proxy.interruptions.compaction.revision(&self.proxy.pages).await;
+        for reader in self.readers.values_mut().filter(|reader| reader.resumes_at() < reader.next) {
+            let reached = reader.next - 1;
+            if reader.spec.progress_notify || reader.resumes_at() < compacted.unwrap_or(goal) {
+                reader.report(reached);
+                let header = Some(ResponseHeader { revision: reached, ..self.header });
+                self.answers.send(&WatchResponse { header, watch_id: reader.id, ..Default::default() }).await?;
+            }
         }
         Ok(())
+    }
+
+    /// Remembers where each watch continues.
+    fn expect_resumption(&self) {
+        for reader in self.readers.values() {
+            self.proxy.interruptions.expect(self.caller, &reader.spec, reader.resumes_at(), reader.reported + 1);
+        }
+        for queued in &self.queue {
+            if let Queued::Create(Creation { spec, start_revision, resumed_at: Some(next), .. }) = queued {
+                self.proxy.interruptions.expect(self.caller, spec, *start_revision, *next);
+            }
+        }
     }
 
     fn observe(&mut self, header: ResponseHeader) {
@@ -290,7 +313,7 @@ impl Stream<'_> {
             self.keys.remove(&id);
             self.progress.forget(key);
             drop(place);
-            self.shares.tidy(&spec);
+            self.proxy.shares.tidy(&spec);
         }
     }
 
@@ -308,7 +331,7 @@ impl Stream<'_> {
                     }
                     self.observe(header);
                     for response in &responses {
-                        response.send(self.namespace, self.answers).await?;
+                        response.send(&self.proxy.namespace, self.answers).await?;
                     }
                     if !is_held {
                         continue;
@@ -317,7 +340,7 @@ impl Stream<'_> {
                 Found::Nothing { next, is_live } => {
                     reader.next = reader.next.max(next);
                     if is_live {
-                        reader.settle(self.shares);
+                        reader.settle(&self.proxy.shares);
                     }
                 }
                 // The shared watch was behind this reader, whose own events may still exist.

@@ -46,7 +46,7 @@ fn a_cold_previous_pair_delays_only_the_watchers_that_need_it() {
     records.iter().for_each(Cold::load);
     world.hub.end_load();
     assert_eq!(world.settle_with_loads(true), 0);
-    assert_eq!(lines(&world.take(stream)), ["0@2 canceled", "1@4 a=2:3(1:2)", "-1@4"]);
+    assert_eq!(lines(&world.take(stream)), ["0@2 canceled", "1@3 a=2:3(1:2)", "-1@4"]);
 }
 
 #[test]

@@ -17,6 +17,8 @@ struct Watched {
     create: Create,
     /// The first revision that it should receive.
     from: i64,
+    /// The store's revision at its creation.
+    history: i64,
     /// Position of its next expected change in the list.
     next: usize,
     created: bool,
@@ -179,6 +181,7 @@ impl Model {
             _ => 1 + self.rng.below(current as u64) as i64,
         };
         let create = Create {
+            resumed_at: None,
             start_revision,
             no_put: self.rng.chance(10),
             no_delete: self.rng.chance(10),
@@ -192,7 +195,8 @@ impl Model {
         self.world.create(stream, create.clone());
         let id = self.world.hub.streams.at(stream.0).next_id - 1;
         let from = if start_revision == 0 { current + 1 } else { start_revision };
-        let watched = Watched { create, from, next: 0, created: false, canceled: false, compacted: false };
+        let watched =
+            Watched { create, from, history: current, next: 0, created: false, canceled: false, compacted: false };
         assert!(self.watched.insert((stream, id), watched).is_none(), "ids are not used twice");
         self.check();
     }
@@ -397,6 +401,10 @@ impl Model {
                 }
                 let last = response.events.last().map_or(0, revision_of);
                 assert!(header + i64::from(response.fragment) >= last && header <= store, "{header} {last} {store}");
+                if last > watched.history {
+                    let shape = (revision_of(&response.events[0]), header + i64::from(response.fragment));
+                    assert_eq!(shape, (last, last), "a new revision must have its own response: {}", line(&response));
+                }
                 watched.check_header(&self.changes, &response);
                 let next = watched.peek(&self.changes).map(revision_of);
                 assert!(next != Some(last) || response.fragment, "a revision in two responses: {}", line(&response));

@@ -141,7 +141,10 @@ fn w5_watchers_catch_up_while_the_ring_advances() {
     world.settle();
     let mut last = said(&mut world, stream).split_off(3);
     last.sort();
-    assert_eq!(last, ["0@11 a=8:8 a=9:9 a=10:10 a=11:11", "1@11 a=10:10 a=11:11", "2@11 a=10:10 a=11:11"]);
+    assert_eq!(
+        last,
+        ["0@10 a=8:8 a=9:9 a=10:10", "0@11 a=11:11", "1@10 a=10:10", "1@11 a=11:11", "2@10 a=10:10", "2@11 a=11:11"]
+    );
 }
 
 #[test]
@@ -232,7 +235,7 @@ fn w8_filters() {
         txn.put(b"c", b"3", 0);
     });
     world.notify();
-    assert_eq!(said(&mut world, stream), ["0@5 -a:5", "1@5 a=2:4 b=2:4 c=3:5"]);
+    assert_eq!(said(&mut world, stream), ["1@4 a=2:4 b=2:4", "0@5 -a:5", "1@5 c=3:5"]);
 }
 
 #[test]
@@ -416,7 +419,7 @@ fn w15_progress_waits_for_a_full_stream() {
     assert_eq!(said(&mut world, stream), ["0@1 created"]);
     world.hub.drained(stream);
     world.settle();
-    assert_eq!(said(&mut world, stream), ["0@3 a=1:2", "-1@3"]);
+    assert_eq!(said(&mut world, stream), ["0@2 a=1:2", "-1@3"]);
 }
 
 #[test]
@@ -579,7 +582,10 @@ fn w21_missing_changes_are_read_from_history() {
     world.put("a", "4");
     world.settle();
     world.put("a", "5");
-    assert_eq!(said(&mut world, stream), ["0@1 created", "0@2 a=1:2", "0@3 a=2:3", "0@5 a=3:4 a=4:5", "0@6 a=5:6"]);
+    assert_eq!(
+        said(&mut world, stream),
+        ["0@1 created", "0@2 a=1:2", "0@3 a=2:3", "0@4 a=3:4", "0@5 a=4:5", "0@6 a=5:6"]
+    );
 }
 
 #[test]
@@ -733,4 +739,30 @@ fn a_log_that_cannot_be_read_ends_the_streams_that_need_it() {
     assert_eq!(world.received.broken, [reader]);
     world.put("a", "live");
     assert_eq!(said(&mut world, live), ["0@11 created", "0@12 a=live:12"]);
+}
+
+#[test]
+fn w11_the_watchers_of_a_stream_get_a_batch_revision_by_revision() {
+    let mut world = World::new(HubOptions::default());
+    let stream = world.hub.open();
+    world.create(stream, on("a"));
+    world.create(stream, on("b"));
+    world.take(stream);
+    for key in [b"a", b"b", b"a"] {
+        world.write(|txn| _ = txn.put(key, b"v", 0));
+    }
+    world.notify();
+    assert_eq!(lines(&world.take(stream)), ["0@2 a=v:2", "1@3 b=v:3", "0@4 a=v:4"]);
+}
+
+#[test]
+fn w15_each_request_that_waits_for_a_change_in_flight_gets_a_response() {
+    let mut world = World::new(HubOptions::default());
+    let stream = world.hub.open();
+    world.create(stream, on("a"));
+    world.write(|txn| _ = txn.put(b"a", b"v", 0));
+    world.publish();
+    (0..2).for_each(|_| world.hub.progress(stream, &mut world.received));
+    world.notify();
+    assert_eq!(lines(&world.take(stream)), ["0@1 created", "0@2 a=v:2", "-1@2", "-1@2"]);
 }

@@ -15,7 +15,8 @@ fn revoke_role() -> AuthUserRevokeRoleRequest {
 }
 
 fn clientv3(metadata: CallMetadata) -> CallMetadata {
-    CallMetadata { is_clientv3: true, ..metadata }
+    let peer = Arc::new(PeerIdentity { address: "client".into(), common_name: None });
+    CallMetadata { is_clientv3: true, peer: Some(peer), ..metadata }
 }
 
 /// Returns the status after which clients log in again and resume.
@@ -37,6 +38,15 @@ impl Harness {
         }
         self.turn();
         assert_eq!(self.news(call).into_iter().map(|(_, what)| what).collect::<Vec<_>>(), vec!["0"; ranges.len()]);
+        call
+    }
+
+    /// Opens a stream that watches `a` from a revision.
+    fn resume_as(&mut self, metadata: &CallMetadata, start_revision: i64) -> CallId {
+        let call = self.frontend.open("/etcdserverpb.Watch/Watch", metadata.clone());
+        let create = WatchCreateRequest { key: "a".into(), start_revision, ..Default::default() };
+        self.frontend.send(call, &WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+        self.turn();
         call
     }
 
@@ -156,16 +166,41 @@ fn clientv3_resumes_after_a_revocation_and_gets_progress_only_where_it_needs_it(
     let grant = AuthUserGrantRoleRequest { user: "alice".into(), role: "c".into() };
     harness.call_as(&root, "/etcdserverpb.Auth/UserGrantRole", &grant);
     harness.put_as(&root, "a");
+    // The watches that resume right after auth is enabled are a separate case.
+    harness.node.0.borrow_mut().now_ms += cetera_proto::watch::resumptions::RESUME_MS;
+    harness.frontend.tick(harness.node.now_ms());
     let alice = clientv3(alice);
     let call = harness.watch_as(&alice, &[("c", ""), ("a", ""), ("a1", "")]);
     let unaffected = harness.watch_as(&alice, &[("a", "")]);
     harness.call_as(&root, REVOKE_ROLE, &AuthUserRevokeRoleRequest { name: "alice".into(), role: "c".into() });
-    // Watcher 1 would resume at the put that preceded it.
-    assert_eq!(harness.news(call), [(1, "0".into())]);
+    assert_eq!(harness.news(call), []);
     assert_eq!([call, unaffected].map(|call| harness.status_of(call)), [retry(Error::PermissionDenied), None]);
+
+    // The client asks for the put that preceded its watcher. Only its first request resumes that watcher.
+    let created = harness.node.published().view.revision();
+    harness.put_as(&root, "a");
+    harness.put_as(&root, "a");
+    for (who, sizes) in
+        [(clientv3(alice.clone()), &["0", "3"][..]), (alice.clone(), &["0", "1", "1"]), (alice, &["0", "3"])]
+    {
+        let call = harness.resume_as(&who, created);
+        assert_eq!(harness.news(call).into_iter().map(|(_, size)| size).collect::<Vec<_>>(), sizes);
+    }
 
     harness.call_as(&root, "/etcdserverpb.Auth/UserDelete", &AuthUserDeleteRequest { name: "alice".into() });
     assert_eq!(harness.status_of(unaffected), rejected(Error::PermissionDenied));
+}
+
+#[test]
+fn only_a_watcher_that_would_resume_at_a_compacted_revision_gets_an_empty_response() {
+    let mut harness = Harness::new();
+    let call = harness.watch_as(&clientv3(anonymous()), &[("idle", ""), ("busy", "")]);
+    harness.put_as(&anonymous(), "busy");
+    harness.put_as(&anonymous(), "busy");
+    let revision = harness.node.published().view.revision();
+    harness.call_as(&anonymous(), "/etcdserverpb.KV/Compact", &CompactionRequest { revision, physical: false });
+    harness.news(call);
+    assert_eq!(Harness::enable_auth(harness).news(call), [(0, "0".into())]);
 }
 
 #[test]
