@@ -34,7 +34,7 @@ cetera migrate check /var/lib/etcd
 cetera migrate check --config-file=/etc/etcd/etcd.yml
 cetera migrate check -- --name=m1 --data-dir=/var/lib/etcd --election-timeout=2000",
     flags: &[
-        Flag::bool("allow-managed-data-dir", "accept a directory that Gardener's etcd-backup-restore has managed"),
+        Flag::bool("allow-managed-data-dir", "accept a directory that RKE2, K3s or Gardener's sidecar has managed"),
         Flag::text("data-dir", "", "etcd's data directory on this host"),
         Flag::text("wal-dir", "", "etcd's WAL directory, if it is outside the data directory"),
         Flag::text("config-file", "", "etcd's configuration file"),

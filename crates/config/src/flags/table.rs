@@ -289,8 +289,8 @@ pub const SECTIONS: &[Section] = &[
                 "allow-managed-data-dir",
                 Bool,
                 "false",
-                "Convert or create a data directory that Gardener's etcd-backup-restore has managed. That sidecar \
-                 deletes Cetera's data, so remove it first.",
+                "Convert or create a data directory that RKE2, K3s or Gardener's etcd-backup-restore has managed. \
+                 They fail on Cetera's data or delete it, so remove them first.",
             ),
             flag("audit-log", Text, "", "File that records each change and the user who requested it."),
             flag("audit-log-reads", Bool, "false", "Also record reads in the audit log."),

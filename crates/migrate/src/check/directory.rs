@@ -54,13 +54,13 @@ impl Directory {
         Directory { path: path.to_owned(), contents }
     }
 
-    /// Reports a sidecar that would delete Cetera's data. `is_allowed` is `--allow-managed-data-dir`.
+    /// Reports a program that needs etcd's files. `is_allowed` is `--allow-managed-data-dir`.
     pub(super) fn check_unmanaged(&self, is_allowed: bool, findings: &mut Findings) {
         let Some(sidecar) = Sidecar::find(&RealVfs, &self.path) else { return };
         let severity = if is_allowed { Severity::Warning } else { Severity::Blocker };
         let remedy = match !is_allowed && self.inspection().is_some() {
             true => format!("{}.", Sidecar::REMEDY),
-            false => "Remove the sidecar before the member restarts, and then delete its marker file.".to_owned(),
+            false => "Remove that program before the member restarts, and then delete its marker files.".to_owned(),
         };
         findings.add(severity, "managed-directory", &self.path.display().to_string(), &format!("{sidecar}."), &remedy);
     }

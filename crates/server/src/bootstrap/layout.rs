@@ -27,7 +27,7 @@ pub(crate) fn orphaned_log(config: &Config, vfs: &dyn Vfs, dir: &Path) -> Result
     Ok((has_log && !ownership::had_log(vfs, dir)?).then(|| wal.clone()))
 }
 
-/// Fails if a sidecar would delete a Cetera member in `dir`, unless the operator has overridden the check.
+/// Fails if another program needs etcd's files in `dir`, unless the operator has overridden the check.
 pub(super) fn check_unmanaged(config: &Config, vfs: &dyn Vfs, dir: &Path) -> Result<(), String> {
     match Sidecar::find(vfs, dir).filter(|_| !config.flags.bool("allow-managed-data-dir")) {
         Some(sidecar) => Err(format!("{sidecar}. {}", Sidecar::REMEDY)),
@@ -63,7 +63,7 @@ pub(super) fn complete(vfs: &dyn Vfs, dir: &Path, is_first_start: bool) {
     }
     if let Some(sidecar) = Sidecar::find(vfs, dir) {
         log::warning!(
-            "a sidecar may delete this data directory; remove the sidecar, and then its marker file",
+            "another program needs etcd's files in this data directory; remove that program, and then its marker files",
             "reason" = log::Shown(sidecar),
         );
     }
