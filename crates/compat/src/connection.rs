@@ -199,10 +199,14 @@ async fn log_in(endpoints: &[String], options: &ConnectOptions, user: User) -> R
 /// Normalizes an endpoint to a URL with a scheme, so that different spellings compare equal.
 fn address(endpoint: &str, options: &ConnectOptions) -> Result<String> {
     let has_tls = options.tls.is_some();
-    if has_tls && endpoint.starts_with("http://") {
+    let parsed = cetera_etcd::raw::ParsedEndpoint::parse(endpoint).ok();
+    if parsed.as_ref().is_some_and(|parsed| parsed.url(has_tls).is_unix()) {
+        return Ok(endpoint.to_string());
+    }
+    if has_tls && parsed.is_some_and(|parsed| parsed.tls == Some(false)) {
         return Err(Error::InvalidArgs("TLS options are only supported with HTTPS URLs".to_string()));
     }
-    let scheme = match endpoint.starts_with("http://") || endpoint.starts_with("https://") {
+    let scheme = match endpoint.contains("://") {
         true => "",
         false if has_tls => "https://",
         false => "http://",
@@ -258,7 +262,11 @@ mod tests {
         for endpoint in ["a:1", "http://a:1", "http://a:1/"] {
             assert_eq!(address(endpoint, &plain).unwrap(), "http://a:1");
         }
+        for endpoint in ["HTTP://u:p@a:1/v3", "http://:1", "unix:///run/a"] {
+            assert_eq!(address(endpoint, &plain).unwrap(), endpoint);
+        }
         let tls = ConnectOptions::new().with_tls(TlsOptions::new());
+        assert!(matches!(address("HTTP://a:1", &tls), Err(Error::InvalidArgs(_))));
         assert_eq!(address("a:1", &tls).unwrap(), "https://a:1");
         assert!(matches!(address("http://a:1", &tls), Err(Error::InvalidArgs(_))));
         assert!(matches!(address("a b", &plain), Err(Error::InvalidUri(_))));
@@ -268,7 +276,7 @@ mod tests {
     async fn invalid_options_fail_before_connecting() {
         let connect = async |endpoints: &[&str], options| Connection::new(endpoints, options).await.err().unwrap();
         assert!(matches!(connect(&[], ConnectOptions::new()).await, Error::InvalidArgs(_)));
-        assert!(matches!(connect(&["a:1/path"], ConnectOptions::new()).await, Error::InvalidArgs(_)));
+        assert!(matches!(connect(&["a:0"], ConnectOptions::new()).await, Error::InvalidArgs(_)));
         let tls = TlsOptions::new().ca_certificate(crate::Certificate::from_pem("none"));
         let options = ConnectOptions::new().with_tls(tls);
         assert!(matches!(connect(&["a:1"], options).await, Error::TransportError(_)));

@@ -11,6 +11,7 @@ use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::log;
 use crate::printer::{Format, Output, Text};
 use crate::prompt;
+use cetera_etcd::raw::ParsedEndpoint;
 use cetera_etcd::{Client, ClientBuilder, Endpoints, Tls};
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::MemberListRequest;
@@ -104,7 +105,7 @@ impl Config {
         let tls = tls::from_flags(flags)?;
         let found = runtime.block_on(discover::endpoints(flags))?;
         let endpoints: Vec<String> = match found.is_empty() {
-            true => flags.texts("endpoints").iter().map(|endpoint| endpoint.trim().to_string()).collect(),
+            true => flags.text("endpoints").addresses().into_iter().map(masked).collect(),
             false => found,
         };
         let (user, token) = credentials(flags)?;
@@ -147,7 +148,12 @@ impl Config {
         if let Some(token) = &self.token {
             builder = builder.token(token);
         }
-        builder.tls(self.tls.clone().unwrap_or_else(|| Tls::new().https_only()).flag_prefix(self.tls_flag_prefix))
+        builder.tls(self.effective_tls())
+    }
+
+    /// Returns the TLS settings. Without TLS flags, they apply only to endpoints whose scheme requires TLS.
+    pub(crate) fn effective_tls(&self) -> Tls {
+        self.tls.clone().unwrap_or_else(|| Tls::new().https_only()).flag_prefix(self.tls_flag_prefix)
     }
 
     fn client(&self, endpoints: impl Endpoints) -> Result<Client, Exit> {
@@ -239,7 +245,7 @@ impl Session {
         let members = self
             .call(&MemberListRequest { linearizable: true })
             .map_err(|e| Exit::error(format!("failed to fetch endpoints from etcd cluster member list: {e}")))?;
-        Ok(members.members.into_iter().flat_map(|m| m.client_urls).collect())
+        Ok(members.members.into_iter().flat_map(|m| m.client_urls).map(masked).collect())
     }
 
     pub(crate) fn endpoint_client(&self, endpoint: &str) -> Result<Client, Exit> {
@@ -269,6 +275,11 @@ impl Session {
     pub(crate) fn show(&self, output: &Output<'_>) -> Result<(), Exit> {
         show(self.format, output)
     }
+}
+
+/// Masks the unused password in a valid endpoint, because commands print their endpoints.
+fn masked(endpoint: String) -> String {
+    ParsedEndpoint::parse(&endpoint).map_or(endpoint, |parsed| parsed.text)
 }
 
 pub(crate) fn show(format: Format, output: &Output<'_>) -> Result<(), Exit> {

@@ -32,6 +32,8 @@ pub use crate::maintenance::destination::Destination;
 pub use crate::namespace::Namespace;
 pub use crate::status::Status;
 use crate::transport::balancer::Choice;
+#[doc(hidden)]
+pub use crate::transport::endpoint::Endpoint as ParsedEndpoint;
 pub use crate::transport::parts::ResponseParts;
 use crate::transport::stream::{Receiver, Sender};
 pub use crate::watch::{Progress, RawWatcher};

@@ -154,15 +154,13 @@ impl Tls {
         })
     }
 
-    /// Performs a handshake with `host`.
-    pub(crate) async fn connect<S>(&self, host: &str, socket: S) -> Result<TlsStream<S>, HandshakeError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        self.negotiate(host, socket, b"h2").await
-    }
-
-    async fn negotiate<S>(&self, host: &str, socket: S, protocol: &[u8]) -> Result<TlsStream<S>, HandshakeError>
+    /// Performs a handshake with `host`, and offers `protocol` through ALPN.
+    pub(crate) async fn negotiate<S>(
+        &self,
+        host: &str,
+        socket: S,
+        protocol: &[u8],
+    ) -> Result<TlsStream<S>, HandshakeError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {

@@ -205,8 +205,10 @@ impl Phase {
     }
 }
 
-fn address(endpoint: &str) -> &str {
-    endpoint.split_once("://").map_or(endpoint, |(_, address)| address).trim_end_matches('/')
+/// Returns the host and port, which are equal for all spellings of an endpoint.
+fn address(endpoint: &str) -> (String, u16) {
+    let url = cetera_etcd::raw::ParsedEndpoint::parse(endpoint).map(|endpoint| endpoint.url(false));
+    url.map_or_else(|_| (endpoint.to_owned(), 0), |url| (url.host, url.port))
 }
 
 /// Returns the token for all members, from the first one that can issue it.

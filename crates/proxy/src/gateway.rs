@@ -11,6 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use cetera_args::exit::Exit;
 use cetera_args::{Command, Flag, Invocation};
 use cetera_discovery::srv::Target;
+use cetera_etcd::raw::ParsedEndpoint;
+use cetera_formats::Url;
 use cetera_net::bind;
 use cetera_rng::Rng;
 use tokio::io::copy_bidirectional;
@@ -64,15 +66,16 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// Parses an endpoint, with or without a scheme.
+/// Parses an endpoint. As in etcd's gateway, it needs a port, and any scheme stands for TCP.
 pub fn parse_endpoint(text: &str) -> Result<Target, String> {
     let malformed = || format!("error parsing endpoint {text:?}");
     let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
-    let authority = rest.split('/').next().unwrap_or_default();
-    let (host, port) = authority.rsplit_once(':').ok_or_else(malformed)?;
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let port = port.parse().map_err(|_| malformed())?;
-    Ok(Target { host: host.to_string(), port, priority: 0, weight: 0, is_secure: scheme == "https" })
+    let endpoint = ParsedEndpoint::parse(&format!("http://{}", rest.trim())).map_err(|_| malformed())?;
+    let Url { host, port, .. } = endpoint.url(false);
+    if !endpoint.authority.ends_with(&format!(":{port}")) {
+        return Err(malformed());
+    }
+    Ok(Target { host, port, priority: 0, weight: 0, is_secure: scheme.eq_ignore_ascii_case("https") })
 }
 
 /// Rejects a gateway that is its own endpoint, which would loop until it ran out of file descriptors.
@@ -202,6 +205,8 @@ mod tests {
         let address = |text| parse_endpoint(text).map(|target| (target.address(), target.is_secure));
         assert_eq!(address("a:1"), Ok(("a:1".to_string(), false)));
         assert_eq!(address("https://[::1]:2379/"), Ok(("[::1]:2379".to_string(), true)));
+        assert_eq!(address("HTTPS://u:p@a:1?b"), Ok(("a:1".to_string(), true)));
+        assert_eq!(address("tcp://:1"), Ok(("127.0.0.1:1".to_string(), false)));
         assert_eq!(address("a"), Err("error parsing endpoint \"a\"".to_string()));
     }
 }

@@ -33,10 +33,11 @@ fn a_password_in_a_url_is_never_shown() {
         ETCDCTL_ENDPOINTS=$EP,$URL cetera status
         cetera get k --endpoints="${URL#http://}"
         cetera member add m --peer-urls="$URL/path"
-        etcdctl make-mirror "$URL"
+        etcdctl make-mirror "x$URL"
+        etcdctl endpoint health -w json --endpoints="$URL"
         cetera migrate status --endpoints="$URL"
         cetera migrate check -- --initial-cluster="m=$URL" --listen-peer-urls="$URL/path" "--$URL"
-        cetera grpc-proxy start --endpoints="$URL" --listen-addr=$EP
+        cetera grpc-proxy start --endpoints="$URL" --listen-addr=
         cetera gateway start --endpoints="$URL/path" --listen-addr=
         cetera --listen-client-urls="$URL/path"
         cetera "$URL"
@@ -44,8 +45,9 @@ fn a_password_in_a_url_is_never_shown() {
         cetera config show --initial-cluster="default=$URL"
         cetera config show --discovery-token=t --discovery-endpoints="$URL"
         cetera config show --config-file <(echo "listen-peer-urls: '$URL/path'")"#;
+    let timeouts = "export ETCDCTL_COMMAND_TIMEOUT=10ms ETCDCTL_DIAL_TIMEOUT=10ms";
     for separator in ["", "@", "/", ",", " ", "\""] {
-        check(&store, &format!("URL=http://ann:$A'{separator}'$B@$EP"), lines);
+        check(&store, &format!("{timeouts}; URL=http://ann:$A'{separator}'$B@$EP"), lines);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use cetera_etcd::{Code, Tls};
+use cetera_etcd::Code;
 use cetera_formats::{redact, report_line};
 use cetera_proto::ceterapb::TopRequest;
 use cetera_proto::etcdserverpb::{MemberListRequest, StatusRequest};
@@ -94,9 +94,8 @@ async fn find(session: &Session) -> Result<Value, String> {
 /// Asks all endpoints at once, and combines their answers.
 async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) -> Option<Value> {
     let get = async |endpoint: &String| {
-        let tls = session.config.tls.clone().or_else(|| endpoint.starts_with("https:").then(Tls::default));
-        let tls = tls.map(|tls| tls.flag_prefix("--"));
-        let page = http::get(endpoint, tls.as_ref(), "/cetera/status");
+        let tls = session.config.effective_tls();
+        let page = http::get(endpoint, Some(&tls), "/cetera/status");
         let page = tokio::time::timeout(session.config.command_timeout, page).await.unwrap_or(Err("timed out".into()));
         if let Some(error) = page.as_ref().err().filter(|error| error.to_string().contains(NO_PAGE)) {
             return Err(Failure { message: error.to_string(), cluster_id: identify(session, endpoint).await? });

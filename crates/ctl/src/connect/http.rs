@@ -2,44 +2,28 @@
 
 use bytes::Bytes;
 use cetera_etcd::Tls;
+use cetera_etcd::raw::ParsedEndpoint;
 use http_body_util::{BodyExt, Empty};
 use hyper::Request;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long to wait for the response head, and for each chunk of the body.
+/// How long to wait for the connection, for the response head, and for each chunk of the body.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// A longer body is truncated.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Returns the page at `path`. An endpoint without a scheme uses `tls` if set.
 pub async fn get(endpoint: &str, tls: Option<&Tls>, path: &str) -> Result<Vec<u8>, Box<dyn Error>> {
-    let (scheme, address) = endpoint.trim_end_matches('/').split_once("://").unwrap_or(("", endpoint));
-    let tls = match scheme {
-        "" => tls.cloned(),
-        "http" => None,
-        "https" => Some(tls.cloned().unwrap_or_default()),
-        _ => return Err("only http:// and https:// endpoints are supported".into()),
-    };
-    let stream = TcpStream::connect(address).await?;
-    let Some(tls) = tls else { return fetch(address, path, stream).await };
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-    fetch(address, path, timeout(READ_TIMEOUT, tls.connect_raw(host, stream)).await??).await
-}
-
-async fn fetch<S>(host: &str, path: &str, stream: S) -> Result<Vec<u8>, Box<dyn Error>>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+    let endpoint = ParsedEndpoint::parse(endpoint).map_err(|status| status.message)?;
+    let stream = timeout(READ_TIMEOUT, endpoint.connect_http(tls)).await??;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     // The task ends once the sender and the response are dropped.
     tokio::spawn(connection);
-    let request = Request::get(path).header(HOST, host).body(Empty::<Bytes>::new())?;
+    let request = Request::get(path).header(HOST, endpoint.authority).body(Empty::<Bytes>::new())?;
     let mut response = timeout(READ_TIMEOUT, sender.send_request(request)).await??;
     if !response.status().is_success() {
         return Err(format!("HTTP status {}", response.status()).into());

@@ -17,7 +17,7 @@ use tracing::debug;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// Returns the current endpoints, as they were specified.
+    /// Returns the current endpoints, as they were specified. A user and password in a URL are masked.
     pub fn endpoints(&self) -> Vec<String> {
         self.core.balancer.endpoints()
     }

@@ -114,5 +114,8 @@ async fn client_verdict(roots: &str, host: &str, presented: Arc<SingleCertAndKey
     let server = TlsAcceptor::from(Arc::new(builder.with_no_client_auth().with_cert_resolver(presented)));
     let (near, far) = tokio::io::duplex(BUFFER_BYTES);
     let client = Tls::new().ca_pem(roots);
-    tokio::join!(client.connect(host, near), server.accept(far)).0.map(drop).map_err(|error| format!("{error:?}"))
+    tokio::join!(client.negotiate(host, near, b"h2"), server.accept(far))
+        .0
+        .map(drop)
+        .map_err(|error| format!("{error:?}"))
 }

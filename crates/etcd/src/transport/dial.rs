@@ -4,7 +4,7 @@ use super::endpoint::{Address, Endpoint};
 use super::preface::PrefaceCheck;
 use crate::Config;
 #[cfg(not(no_tls))]
-use crate::tls::HandshakeError;
+use crate::tls::{HandshakeError, Tls};
 use ::bytes::Bytes;
 use std::io;
 use std::net::SocketAddr;
@@ -24,6 +24,11 @@ const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 const SMALL_FRAMES_BUDGET: usize = 64 << 20;
 
 pub(crate) type SendRequest = h2::client::SendRequest<Bytes>;
+
+/// A TCP or Unix socket, with or without TLS.
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 /// The error of a failed connection attempt.
 #[derive(Clone, Debug)]
@@ -56,26 +61,57 @@ pub(crate) struct Handshake {
 /// Connects to an endpoint within the dial timeout.
 pub(crate) async fn dial(endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure> {
     let connecting = async {
-        match &endpoint.address {
-            #[cfg(not(unix))]
-            Address::Unix(path) => Err(Failure::permanent(format!(
-                "cannot connect to {}: Unix domain sockets are not supported on this platform; use a TCP endpoint",
-                path.display()
-            ))),
-            #[cfg(unix)]
-            Address::Unix(path) => {
-                let socket = tokio::net::UnixStream::connect(path).await.map_err(Failure::transient)?;
-                secure(socket, endpoint, config).await
-            }
-            Address::Tcp { host, port } => {
-                let socket = connect(host, *port).await.map_err(Failure::transient)?;
-                socket.set_nodelay(true).map_err(Failure::transient)?;
-                secure(socket, endpoint, config).await
-            }
+        #[cfg(not(no_tls))]
+        if let Some(tls) = tls_for(endpoint, config.tls.as_ref()) {
+            return handshake(open_secure(endpoint, &tls, b"h2").await?, true, config).await;
         }
+        assert_ne!(endpoint.tls, Some(true), "parsing rejects the TLS endpoint {}", endpoint.text);
+        handshake(open(endpoint).await?, false, config).await
     };
     let timed_out = |_| Failure::transient(format!("no response within {:?}", config.dial_timeout));
     tokio::time::timeout(config.dial_timeout, connecting).await.map_err(timed_out)?
+}
+
+#[cfg(not(no_tls))]
+impl Endpoint {
+    /// Connects as a client with the settings `tls` does, but for HTTP/1.1 and without a timeout.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the server is unreachable or the TLS handshake fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. Dropping its future closes the socket.
+    pub async fn connect_http(
+        &self,
+        tls: Option<&Tls>,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
+        let socket = match tls_for(self, tls) {
+            Some(tls) => open_secure(self, &tls, b"http/1.1").await,
+            None => open(self).await,
+        };
+        socket.map_err(|failure| io::Error::other(failure.cause))
+    }
+}
+
+async fn open(endpoint: &Endpoint) -> Result<Box<dyn Socket>, Failure> {
+    match &endpoint.address {
+        #[cfg(not(unix))]
+        Address::Unix(path) => Err(Failure::permanent(format!(
+            "cannot connect to {path}: Unix domain sockets are not supported on this platform; use a TCP endpoint"
+        ))),
+        #[cfg(unix)]
+        Address::Unix(path) => {
+            let socket = tokio::net::UnixStream::connect(super::endpoint::socket_path(path)).await;
+            Ok(Box::new(socket.map_err(Failure::transient)?))
+        }
+        Address::Tcp { host, port } => {
+            let socket = connect(host, *port).await.map_err(Failure::transient)?;
+            socket.set_nodelay(true).map_err(Failure::transient)?;
+            Ok(Box::new(socket))
+        }
+    }
 }
 
 /// Connects to the first of the host's addresses that accepts.
@@ -98,26 +134,21 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     Err(last)
 }
 
-#[cfg(no_tls)]
-async fn secure<T>(socket: T, endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure>
-where
-    T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    assert_ne!(endpoint.tls, Some(true), "parsing rejects the TLS endpoint {}", endpoint.text);
-    handshake(socket, false, config).await
+/// Returns the TLS settings for `endpoint`, or `None` if it uses plaintext.
+#[cfg(not(no_tls))]
+fn tls_for(endpoint: &Endpoint, tls: Option<&Tls>) -> Option<Tls> {
+    endpoint.tls.unwrap_or(tls.is_some_and(|tls| !tls.https_only)).then(|| tls.cloned().unwrap_or_default())
 }
 
 #[cfg(not(no_tls))]
-async fn secure<T>(socket: T, endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure>
-where
-    T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    if !endpoint.tls.unwrap_or(config.tls.as_ref().is_some_and(|tls| !tls.https_only)) {
-        return handshake(socket, false, config).await;
+async fn open_secure(endpoint: &Endpoint, tls: &Tls, protocol: &[u8]) -> Result<Box<dyn Socket>, Failure> {
+    let (name, alternative) = endpoint.server_names();
+    let mut secured = tls.negotiate(name, open(endpoint).await?, protocol).await;
+    if let Some(name) = alternative.filter(|_| matches!(secured, Err(HandshakeError::Rejected(_)))) {
+        secured = tls.negotiate(name, open(endpoint).await?, protocol).await;
     }
-    let tls = config.tls.clone().unwrap_or_default();
-    match tls.connect(endpoint.host(), socket).await {
-        Ok(secured) => handshake(secured, true, config).await,
+    match secured {
+        Ok(secured) => Ok(Box::new(secured)),
         Err(HandshakeError::Rejected(cause)) => Err(Failure::permanent(cause)),
         Err(HandshakeError::Protocol(error)) => Err(tls_failure(&error)),
     }
@@ -128,7 +159,7 @@ where
 fn tls_failure(error: &io::Error) -> Failure {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
-            Failure::permanent("the server does not use TLS; use an http:// endpoint")
+            Failure::permanent("the server does not use TLS; use an http:// endpoint, or unix: without TLS settings")
         }
         // Errors from rustls are permanent, but I/O errors may be transient.
         found => Failure { permanent: found.is_some(), cause: format!("TLS: {error}") },
@@ -143,10 +174,7 @@ fn is_certificate_rejection(error: &h2::Error) -> bool {
 }
 
 /// Starts HTTP/2 and waits for the server's preface.
-async fn handshake<T>(socket: T, tls: bool, config: &Config) -> Result<Handshake, Failure>
-where
-    T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+async fn handshake(socket: Box<dyn Socket>, tls: bool, config: &Config) -> Result<Handshake, Failure> {
     let (socket, mut preface_received) = PrefaceCheck::new(socket);
     let mut builder = h2::client::Builder::new();
     builder

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cetera_formats::Url;
+use cetera_etcd::raw::ParsedEndpoint;
 use cetera_net::http::Request;
 use cetera_tls::{Settings, Tls};
 use http::header::CONTENT_TYPE;
@@ -100,7 +100,7 @@ impl Pages {
     }
 
     async fn fetch(&self, endpoint: &str) -> Result<Vec<u8>, String> {
-        let url = url_of(endpoint, self.tls.is_some())?;
+        let url = ParsedEndpoint::parse(endpoint).map_err(|status| status.message)?.url(self.tls.is_some());
         let tls = self.tls.clone().map_or_else(|| cetera_net::tls::load(Settings::default()), Ok)?;
         let permit = Arc::clone(&self.fetches).acquire_owned().await.expect("the semaphore is never closed");
         let request = Request {
@@ -118,16 +118,6 @@ impl Pages {
         let answer = fetch.await.map_err(|error| error.to_string())??;
         if answer.status == 200 { Ok(answer.body) } else { Err(format!("HTTP status {}", answer.status)) }
     }
-}
-
-/// Completes an endpoint with the scheme and port that its gRPC connection uses.
-fn url_of(endpoint: &str, has_tls: bool) -> Result<Url, String> {
-    if endpoint.starts_with("unix:") || endpoint.starts_with("unixs:") {
-        return Url::parse(endpoint);
-    }
-    let (scheme, address) = endpoint.split_once("://").unwrap_or((if has_tls { "https" } else { "http" }, endpoint));
-    let url = format!("{scheme}://{}", address.trim_end_matches('/'));
-    Url::parse(&url).or_else(|_| Url::parse(&format!("{url}:2379")))
 }
 
 fn page(status: StatusCode, kind: &'static str, text: impl Into<Bytes>) -> Response<Body> {
@@ -166,24 +156,4 @@ fn own_metrics() -> String {
         row("cetera_proxy_calls_total", "counter", "RPCs received from clients.", unsigned(&COUNTS.calls)),
     ]
     .concat()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn metrics_come_from_the_address_of_the_grpc_connection() {
-        for (endpoint, has_tls, url) in [
-            ("a:1", false, "http://a:1"),
-            ("a:1", true, "https://a:1"),
-            ("http://a:1/", true, "http://a:1"),
-            ("https://a", false, "https://a:2379"),
-            ("[::1]", true, "https://[::1]:2379"),
-            ("unix:a", true, "unix://a"),
-            ("unixs:///run/a", false, "unixs:/run/a"),
-        ] {
-            assert_eq!(url_of(endpoint, has_tls).expect(endpoint).to_string(), url);
-        }
-    }
 }
