@@ -142,37 +142,43 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     if path.len() == 1
         && let Some(word) = parse::first_word(&path, &rest)
     {
-        let word = String::from_utf8_lossy(word);
-        let text = suggest::unknown_command(root, &word);
-        return print_failure(root, &text, &format!("Run '{} --help' for usage.\n", root.name()));
+        return unknown_command(&path, word);
     }
     let invocation = match Invocation::parse(&path, rest) {
         Ok(invocation) => invocation,
         Err(error) => return fail(root, &error, &format!("{}\n", help::usage_after_error(&path))),
     };
-    // The arguments may contain a password, so these warnings do not repeat them all.
-    if !invocation.args.is_empty() && !root.is_terse {
-        if command.run.is_none() {
-            let hint = did_you_mean(&invocation.arg(0), command.children.iter().map(Command::name));
-            let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-            warn_ignored(&invocation.args[..1], &format!("{} has no such subcommand{hint}", command.name()));
-        } else if invocation.flags.bool("help") {
-            warn("ignoring the arguments because of -h or --help; put -- before an argument that starts with -");
-        }
+    let shows_help = command.run.is_none() || invocation.flags.bool("help");
+    // The arguments may contain a password, so these messages do not repeat them all.
+    if shows_help && !command.children.is_empty() && invocation.args.first().is_some_and(|word| word != b"help") {
+        return unknown_command(&path, &invocation.args[0]);
+    }
+    if invocation.flags.bool("help") && !invocation.args.is_empty() && !root.is_terse {
+        warn("ignoring the arguments because of -h or --help; put -- before an argument that starts with -");
     }
     match command.run {
-        Some(run) if !invocation.flags.bool("help") => run(&invocation),
+        Some(run) if !shows_help => run(&invocation),
         _ => print(help::help(&invocation.path).as_bytes()),
     }
+}
+
+/// Fails for a `word` that is not a subcommand of the last command in `path` (contract T-41).
+fn unknown_command(path: &[&'static Command], word: &[u8]) -> Result<(), Exit> {
+    let text = suggest::unknown_command(path, &String::from_utf8_lossy(word));
+    print_failure(path[0], &text, &format!("Run '{} --help' for usage.\n", full_name(path)))
+}
+
+fn full_name(path: &[&'static Command]) -> String {
+    path.iter().map(|command| command.name()).collect::<Vec<_>>().join(" ")
 }
 
 pub fn run_help(invocation: &Invocation) -> Result<(), Exit> {
     let root = invocation.path[0];
     let (path, rest) = find(root, invocation.args.clone());
-    if path.len() == 1 && !rest.is_empty() {
+    if !path[path.len() - 1].children.is_empty() && !rest.is_empty() {
         let topic: Vec<_> = rest.iter().map(|a| format!("`{}`", report_line(&String::from_utf8_lossy(a)))).collect();
         let _ = write!(std::io::stderr(), "Unknown help topic [{}]\n{}", topic.join(" "), help::usage(&path));
-        return Ok(());
+        return Err(Exit::silent(ERROR));
     }
     print(help::help(&path).as_bytes())
 }
@@ -205,7 +211,7 @@ pub fn read(root: &'static Command, args: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, 
     if path.len() == 1
         && let Some(word) = parse::first_word(&path, &rest)
     {
-        return Err(suggest::unknown_command(root, &String::from_utf8_lossy(word)));
+        return Err(suggest::unknown_command(&path, &String::from_utf8_lossy(word)));
     }
     match Invocation::parse(&path, rest) {
         Ok(invocation) => Ok(invocation.args),

@@ -21,11 +21,12 @@ pub fn did_you_mean<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -
     (!near.is_empty()).then(|| format!("did you mean {}?", near.join(" or ")))
 }
 
-pub(super) fn unknown_command(root: &Command, typed: &str) -> String {
-    let mut text = format!("unknown command {} for \"{}\"", go::quote(go::redact_value(typed).as_bytes()), root.name());
-    let near = match root.is_terse || crate::warning::is_silent() {
-        true => cobra_suggestions(root, typed),
-        false => nearest(typed, root.children.iter().map(Command::name)),
+pub(super) fn unknown_command(path: &[&'static Command], typed: &str) -> String {
+    let (parent, quoted) = (path[path.len() - 1], go::quote(go::redact_value(typed).as_bytes()));
+    let mut text = format!("unknown command {quoted} for \"{}\"", crate::full_name(path));
+    let near = match path[0].is_terse || crate::warning::is_silent() {
+        true => cobra_suggestions(parent, typed),
+        false => nearest(typed, parent.children.iter().map(Command::name)),
     };
     if !near.is_empty() {
         text += "\n\nDid you mean this?\n";
@@ -56,7 +57,7 @@ fn nearest<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Vec<&'a
 }
 
 /// Returns the commands that etcd's tools suggest.
-fn cobra_suggestions(root: &Command, typed: &str) -> Vec<&'static str> {
+fn cobra_suggestions(parent: &Command, typed: &str) -> Vec<&'static str> {
     let lower = typed.to_lowercase();
     let like = |command: &&Command| {
         let name = command.name().to_lowercase();
@@ -64,7 +65,7 @@ fn cobra_suggestions(root: &Command, typed: &str) -> Vec<&'static str> {
         let limit = if command.needs_full_name { DISTANCE.min(name.len() / 2) } else { DISTANCE };
         distance(&lower, &name) <= limit || name.starts_with(&lower)
     };
-    root.children.iter().filter(like).map(Command::name).collect()
+    parent.children.iter().filter(like).map(Command::name).collect()
 }
 
 /// Returns whether swapping two adjacent letters turns `typed` into `name`.

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use cetera_args::{did_you_mean, warn_ignored};
+use cetera_args::warn_ignored;
 use cetera_config::flags::{Stop, Values};
 
 use crate::commands::{self, Handler, Selection};
@@ -62,17 +62,9 @@ fn serve(args: Vec<OsString>) -> i32 {
 
 /// Returns the command line that prints the help for `topic`.
 fn help_line(topic: &[OsString]) -> Vec<OsString> {
-    let first = topic.first().map(|word| word.to_string_lossy()).unwrap_or_default();
-    let mut line = Vec::new();
-    if commands::find(&first).is_some() {
-        // After `--` or a flag that takes a value, `--help` would be an argument, and the command would run.
-        line.extend(topic.iter().take_while(|word| !word.as_encoded_bytes().starts_with(b"-")).cloned());
-    } else if !topic.first().is_some_and(is_help_flag) {
-        let hint = did_you_mean(&first, commands::names()).map(|hint| format!("; {hint}")).unwrap_or_default();
-        warn_ignored(&commands::bytes(topic), &format!("no such help topic{hint}"));
-    }
-    line.push("--help".into());
-    line
+    // After `--` or a flag that takes a value, `--help` would be an argument, and the command would run.
+    let words = topic.iter().take_while(|word| !word.as_encoded_bytes().starts_with(b"-"));
+    words.cloned().chain(["--help".into()]).collect()
 }
 
 fn is_help_flag(word: &OsString) -> bool {

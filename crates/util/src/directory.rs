@@ -37,7 +37,7 @@ pub(super) const MIGRATE: Command = Command {
 /// The storage version that Cetera reports.
 const STORAGE: (i64, i64) = (3, 7);
 
-fn defrag(invocation: &Invocation) -> Result<(), Exit> {
+pub fn defrag(invocation: &Invocation) -> Result<(), Exit> {
     invocation.warn_after_args(0);
     if let Some(error) = missing(invocation, &["data-dir"]) {
         return misused(invocation, &error);

@@ -94,12 +94,15 @@ pub(crate) fn member_of(path: &Path) -> Result<Option<PathBuf>, String> {
     Ok(Some(member.to_owned()))
 }
 
-/// Waits for a running member to stop, but only if `--timeout` is set explicitly.
+/// Waits for a running member to stop, but only if `--timeout` is set explicitly. etcdctl has no such flag.
 fn await_stop(invocation: &Invocation, member: &Path) {
+    if !invocation.flags.changed("timeout") {
+        return;
+    }
     let (limit, start) = (invocation.flags.duration("timeout"), Instant::now());
     let is_running =
         || RealVfs.lock_shared(&member.join(LOCK_FILE)).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-    while invocation.flags.changed("timeout") && (limit.is_zero() || start.elapsed() < limit) && is_running() {
+    while (limit.is_zero() || start.elapsed() < limit) && is_running() {
         std::thread::sleep(LOCK_POLL_INTERVAL);
     }
 }

@@ -8,6 +8,8 @@
 
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod ctl;
 mod directory;
 mod hashkv;
 mod input;

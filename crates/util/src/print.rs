@@ -21,8 +21,12 @@ impl Fact {
 
 /// Prints `facts` in the format that `-w` selects.
 pub(crate) fn facts(invocation: &Invocation, facts: &[Fact]) -> Result<(), Exit> {
+    print(text(invocation, facts)?.as_bytes())
+}
+
+pub(crate) fn text(invocation: &Invocation, facts: &[Fact]) -> Result<String, Exit> {
     let shown = || facts.iter().map(|fact| fact.values[0].clone()).collect::<Vec<_>>();
-    let text = match invocation.flags.text("write-out") {
+    Ok(match invocation.flags.text("write-out") {
         "simple" => shown().join(", ") + "\n",
         "table" => table_text(&facts.iter().map(|fact| fact.names[0]).collect::<Vec<_>>(), &[shown()]),
         "fields" => facts.iter().map(|fact| format!("\"{}\" : {}\n", fact.names[1], fact.values[1])).collect(),
@@ -33,6 +37,5 @@ pub(crate) fn facts(invocation: &Invocation, facts: &[Fact]) -> Result<(), Exit>
         }
         "protobuf" => return Err(Exit::new(BAD_FEATURE, "protobuf not supported as output format")),
         _ => return Err(Exit::new(BAD_FEATURE, "unsupported output format")),
-    };
-    print(text.as_bytes())
+    })
 }

@@ -23,7 +23,7 @@ use self::target::Target;
 use crate::input::{self, Input};
 use crate::{file_of, unreadable};
 
-pub(super) const COMMAND: Command = Command {
+pub const COMMAND: Command = Command {
     usage: "restore <filename> --data-dir {output dir} [options]",
     short: "Restores an etcd member snapshot to an etcd directory",
     flags: &[

@@ -60,7 +60,6 @@ fn output_matches_etcdutl() {
         "version",
         "version --help",
         "snapshot",
-        "snapshot nonsense",
         "snapshot status",
         "snapshot status missing",
         "snapshot status GOOD",

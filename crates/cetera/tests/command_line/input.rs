@@ -12,7 +12,6 @@ fn ignored_input_causes_a_warning(store: &Store) {
         (r"cetera get a b $'\e'", 0, r#""\x1b""#),
         ("cetera put k -h", 0, "the arguments"),
         ("cetera lease list x", 0, "\"x\""),
-        ("cetera lease x", 0, "\"x\""),
         ("cetera member list x", 0, "\"x\""),
         ("cetera endpoint status x", 0, "\"x\""),
         ("cetera util version x", 0, "\"x\""),

@@ -37,9 +37,9 @@ fn a_mistaken_command_gets_a_suggestion_in_plain_text() {
         ("--name m staus", 1, "a command must come first"),
         ("--endpoint a:1 get k", 1, "unknown flag: --endpoint"),
         ("ctl delete k", 1, "Did you mean this?\n\tdel\n"),
-        ("member ls", 0, "did you mean `list`?"),
-        ("user rm ann", 0, "did you mean `delete`?"),
-        ("help tpo", 0, "did you mean `top`?"),
+        ("member ls", 1, "Did you mean this?\n\tlist\n"),
+        ("user rm ann", 1, "Did you mean this?\n\tdelete\n"),
+        ("help tpo", 1, "did you mean `top`?"),
     ] {
         let (_, error) = store.run(&format!("cetera {line}"), code);
         assert!(error.contains(expected), "{line}: {error}");
@@ -60,7 +60,45 @@ fn etcds_names_keep_etcds_errors() {
         let expected = format!("Error: unknown command \"remove\" for \"{name}\"\nRun '{name} --help' for usage.\n");
         store.reports(&format!("{name} remove k"), 1, &expected);
     }
-    assert_eq!(store.run("etcdctl member ls", 0).1, "");
+}
+
+/// T-41.
+#[test]
+fn no_unknown_subcommand_succeeds() {
+    let store = Store::without_server();
+    let groups = cetera_ctl::commands().iter().filter(|command| !command.children.is_empty());
+    let groups = groups.flat_map(|group| {
+        ["etcdctl", "etcdctl help", "cetera", "cetera help"].map(|tool| format!("{tool} {}", group.name()))
+    });
+    let tools = [
+        "",
+        "ctl",
+        "dev",
+        "util",
+        "util snapshot",
+        "backup",
+        "migrate",
+        "config",
+        "gateway",
+        "grpc-proxy",
+        "help",
+        "completion",
+    ];
+    let others = [
+        "etcd",
+        "etcd gateway",
+        "etcdctl --",
+        "etcdctl snapshot -h",
+        "etcdutl snapshot",
+        "etcdutl help",
+        "etcdutl completion",
+    ];
+    for parent in groups.chain(tools.map(|tool| format!("cetera {tool}"))).chain(others.map(str::to_owned)) {
+        let (out, error) = store.run(&format!("! {parent} dance"), 0);
+        assert!(out.is_empty() && !error.is_empty(), "{parent}: {out}");
+    }
+    store.reports("etcdctl member ''", 1, r#"unknown command "" for "etcdctl member""#);
+    assert_eq!(store.ok("etcdctl member help"), store.ok("etcdctl member"));
 }
 
 #[test]
@@ -125,6 +163,8 @@ fn completion_follows_the_command() {
         ("--name m --data-d", "--data-dir"),
         ("migrate fin", "finalize"),
         ("gateway st", "start"),
+        ("snapshot st", "status"),
+        ("snapshot restore --skip", "--skip-hash-check"),
         ("util hash", "hashkv"),
         ("dev --mem", "--members"),
         ("dev -- --data-d", "--data-dir"),

@@ -13,6 +13,7 @@ pub(super) const COMMAND: Command = Command {
     usage: "defrag",
     short: "Defragments the storage of the etcd members with given endpoints",
     group: MAINTENANCE,
+    flags: &[Flag::text("data-dir", "", "run `etcdutl defrag` on this data directory, and contact no endpoint")],
     persistent: &[Flag::bool("cluster", "use all endpoints from the cluster member list")],
     run: Some(run),
     ..Command::EMPTY
@@ -28,6 +29,9 @@ pub(super) fn defragment(session: &Session, endpoint: &str, timeout: Duration) -
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if !invocation.flags.text("data-dir").is_empty() {
+        return cetera_util::ctl::defrag(invocation);
+    }
     invocation.warn_after_args(0);
     let session = Session::open(invocation)?;
     let mut failed = false;

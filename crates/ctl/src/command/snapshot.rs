@@ -1,4 +1,4 @@
-//! Implements `snapshot save`.
+//! Implements `snapshot save`. The offline subcommands come from `cetera-util`.
 
 use super::MAINTENANCE;
 use super::progress::Progress;
@@ -41,13 +41,18 @@ pub(super) const COMMAND: Command = Command {
     short: "Manages etcd node snapshots",
     example: EXAMPLE,
     group: MAINTENANCE,
-    children: &[Command {
-        usage: "save <filename>",
-        short: "Stores an etcd node backend snapshot to a given file",
-        example: EXAMPLE,
-        run: Some(save),
-        ..Command::EMPTY
-    }],
+    children: &[
+        Command {
+            usage: "save <filename>",
+            short: "Stores an etcd node backend snapshot to a given file",
+            example: EXAMPLE,
+            run: Some(save),
+            ..Command::EMPTY
+        },
+        // `snapshot s` means `save`, as in etcdctl 3.7.
+        Command { needs_full_name: true, ..cetera_util::ctl::STATUS },
+        cetera_util::ctl::RESTORE,
+    ],
     ..Command::EMPTY
 };
 
