@@ -21,8 +21,10 @@ macro_rules! with_both_servers {
 #[cfg(feature = "backup")]
 mod awkward;
 mod completion;
+mod endpoints;
 mod input;
 mod jobs;
+mod offline;
 mod prompt;
 mod reading;
 mod secrets;
