@@ -242,6 +242,7 @@ impl Source for Member {
             awaits_space: false,
             directory_loss: None,
             disk_stalled: false,
+            facts: Default::default(),
             retained_log_bytes: 0,
             compression: Default::default(),
             db_bytes: 0,

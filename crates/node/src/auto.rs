@@ -34,6 +34,6 @@ pub use self::learners::is_replica;
 pub use self::protection::are_secure;
 pub use self::report::{Exposure, Listed, Phase, Report, Silence, Survey};
 pub use self::review::{ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_safe_to_be_ready, review};
-pub use self::status::{RoundTrip, Status};
+pub use self::status::{MemberStatus, RoundTrip, Status};
 pub use self::warnings::{Topic, Warning};
 pub use cetera_rng::member_id::is_automatic;

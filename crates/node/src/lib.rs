@@ -20,6 +20,7 @@ mod checkpoints;
 mod clock;
 mod commit_timer;
 mod compaction;
+pub mod conditions;
 mod contacts;
 mod disk_space;
 mod disks;

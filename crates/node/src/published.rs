@@ -15,6 +15,7 @@ use cetera_state::{EtcdFlags, StateHash};
 use cetera_storage::compression::Compression;
 use cetera_storage::vfs::Loss;
 
+use crate::conditions::{Conditions, Facts};
 use crate::freshness::{Freshness, Stale};
 use crate::history::HistoryStatus;
 use crate::migration::MigrationStatus;
@@ -127,18 +128,18 @@ pub struct Published {
     pub db_bytes: u64,
     /// This member's compression switch and counters, which keep changing after publication.
     pub compression: Compression,
+    pub facts: Facts,
 }
 
 impl Published {
-    /// Returns why this member is stale at `now_ms` on the node's clock, if it is. This is the only definition:
-    /// readiness, gRPC health and the requests that require a leader all use it.
+    /// Returns why this member is stale at `now_ms` on the node's clock, if it is. This is one input of [`Conditions`].
     pub fn staleness(&self, now_ms: u64) -> Option<Stale> {
         self.freshness.staleness(self.no_leader_since_ms, now_ms)
     }
 
     /// Returns whether only a restart can make this member acknowledge writes again, and would lose nothing.
     pub fn needs_restart(&self) -> bool {
-        self.log_failed && !self.awaits_space && self.directory_loss.is_none()
+        self.timeless_conditions().any(|row| row.needs_restart)
     }
 
     /// Returns whether the applied state lists this member as a voter.
@@ -157,7 +158,12 @@ impl Published {
 
     /// Returns whether this member must not serve keys, because it is fenced or another history may have superseded it.
     pub fn withholds_state(&self) -> bool {
-        self.fenced || self.history.isolated
+        self.timeless_conditions().any(|row| row.withholds_keys)
+    }
+
+    /// Returns the conditions for an effect that does not depend on the time.
+    fn timeless_conditions(&self) -> Conditions {
+        Conditions::of(self, 0)
     }
 }
 

@@ -19,6 +19,7 @@ use cetera_config::MetricsConfig;
 use cetera_json_api::{Access, CORS, misdirected};
 use cetera_log::Field as _;
 use cetera_net::clock;
+use cetera_node::auto::Report;
 use cetera_node::published::Published;
 use http::header::{
     ACCESS_CONTROL_ALLOW_ORIGIN, ALLOW, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS,
@@ -211,6 +212,10 @@ impl Endpoints {
                 let mut text = metrics::render(&published, self.quota_bytes, &self.metrics_options);
                 if let overview::Source::Node(node) = overview.source() {
                     metrics::limits::render(&mut text, &node.usage().limits(&published, clock::now_ms()), has_names());
+                    let mut observed = Report::default();
+                    crate::conditions::observe(&node, &mut observed);
+                    let conditions = overview.conditions(&published).with(observed.conditions().iter());
+                    metrics::conditions::render(&mut text, conditions);
                 }
                 Page::new(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
             }

@@ -12,6 +12,7 @@ mod auto;
 mod backup;
 pub mod bootstrap;
 pub mod compaction;
+mod conditions;
 pub mod embedded;
 #[cfg(feature = "fault-hooks")]
 pub mod faults;

@@ -6,6 +6,7 @@ mod applies;
 pub(crate) mod backup;
 pub(crate) mod clients;
 mod compression;
+pub(crate) mod conditions;
 mod count;
 mod durations;
 pub(crate) mod front;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use cetera_config::MetricsConfig;
 use cetera_net::clock;
 use cetera_net::histogram::{self, Histogram, family};
+use cetera_node::auto::Report;
 use cetera_node::event::EventBatch;
 use cetera_node::published::Published;
 use cetera_node::tally::Tally;
@@ -237,11 +239,12 @@ pub(crate) fn backup_flags() -> (bool, bool) {
     (false, false)
 }
 
-pub(crate) fn backup_problem() -> Option<&'static str> {
+/// Adds the state of the backup to a report.
+pub(crate) fn describe_backup(report: &mut Report) {
+    let (has_backup, has_auto_restore) = backup_flags();
+    (report.has_backup, report.has_auto_restore) = (Some(has_backup), Some(has_auto_restore));
     #[cfg(feature = "backup")]
-    return backup::problem();
-    #[cfg(not(feature = "backup"))]
-    None
+    backup::describe(report);
 }
 
 pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: &MetricsConfig) -> String {

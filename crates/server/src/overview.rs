@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use cetera_config::{Config, Url, urls};
+use cetera_config::{Config, urls};
 use cetera_net::clock;
 use cetera_node::Published;
-use cetera_node::auto::{Listed, Report, Silence, Status, Survey, Topic, Warning, is_safe_to_be_ready};
+use cetera_node::auto::{Listed, MemberStatus, Report, Silence, Status, Survey, is_safe_to_be_ready};
+use cetera_node::conditions::{Condition, Conditions, Finding};
 use cetera_node::event::{Event, Reply};
-use cetera_tls::Expiry;
 use serde_json::json;
 
 use crate::node_thread::NodeHandle;
@@ -26,13 +26,6 @@ const SLOW_LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same in every fourth survey, and for an applicant's report. A request over TLS takes several round trips.
 pub(crate) const SLOW_REPORT_TIMEOUT: Duration = Duration::from_secs(6);
-
-static POD_PROBLEM: Mutex<Option<&'static str>> = Mutex::new(None);
-
-/// Sets the problem that this process has with its Kubernetes release.
-pub(crate) fn set_pod_problem(problem: Option<&'static str>) {
-    *POD_PROBLEM.lock().unwrap_or_else(PoisonError::into_inner) = problem;
-}
 
 #[derive(Default)]
 pub(crate) struct Overview {
@@ -100,6 +93,14 @@ impl Overview {
         urls.filter(|url| !own.peer_urls.contains(url)).cloned().collect()
     }
 
+    /// Returns the conditions that can affect a probe.
+    pub(crate) fn conditions(&self, published: &Published) -> Conditions {
+        let connections =
+            [(!self.is_settled(), Condition::Unsettled), (self.is_cut_off.load(Ordering::Relaxed), Condition::CutOff)];
+        let connections = connections.into_iter().filter(|(holds, _)| *holds && !published.is_learner);
+        Conditions::of(published, clock::now_ms()).with(connections.map(|(_, condition)| condition))
+    }
+
     /// Returns whether the readiness check may pass, using only this member's connections.
     pub(crate) fn is_settled(&self) -> bool {
         self.is_settled.load(Ordering::Relaxed) || self.settle(Err(Silence::Unreachable), 0)
@@ -134,7 +135,8 @@ impl Overview {
             if let (Some((status, _)), Source::Node(node)) = (&mut named, self.source())
                 && std::mem::take(&mut status.is_filling)
             {
-                status.details.extend(node.forecast().growth(&node.published(), true));
+                let growth = node.forecast().growth(&node.published(), true);
+                status.findings.extend(growth.map(|text| Finding::new(Condition::Growth, text)));
             }
             let bodies = [status, named].map(status_json);
             let _ = sender.send(bodies[usize::from(has_names)].clone());
@@ -164,7 +166,7 @@ pub(crate) fn survey(urls: BTreeSet<String>, round: u64) -> (Survey, Vec<String>
 }
 
 pub(crate) fn has_leader(published: &Published) -> bool {
-    published.leader != 0 && published.staleness(clock::now_ms()).is_none()
+    Conditions::of(published, clock::now_ms()).is_current()
 }
 
 /// Takes the node's report, and adds the facts that only the shell knows.
@@ -173,37 +175,9 @@ pub(crate) fn report_in(node: &NodeHandle, reply: Option<Reply>) -> Option<Repor
     for member in &mut report.members {
         member.is_disconnected = member.id != report.member_id && node.connected_since_ms(member.id).is_none();
     }
-    let pod_problem = *POD_PROBLEM.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(problem) = crate::metrics::backup_problem().or(pod_problem).filter(|_| report.problem.is_empty()) {
-        problem.clone_into(&mut report.problem);
-    }
-    let (has_backup, has_auto_restore) = crate::metrics::backup_flags();
-    (report.has_backup, report.has_auto_restore) = (Some(has_backup), Some(has_auto_restore));
     report.is_forcing = node.is_forcing().load(Ordering::Relaxed);
-    node.forecast().add_to(&mut report);
-    let mut urls = report.members.iter().flat_map(|member| &member.peer_urls);
-    let has_peer_tls = urls.any(|url| Url::parse(url).is_ok_and(|url| url.is_secure()));
-    let certificates = certificate_warnings().into_iter();
-    report.warnings.extend(certificates.filter(|it| has_peer_tls || it.topic() != Topic::PeerCertificate));
+    crate::conditions::observe(node, &mut report);
     Some(*report)
-}
-
-/// Returns a warning for each flag whose file has a certificate that expires soon.
-fn certificate_warnings() -> Vec<Warning> {
-    let mut expiries = cetera_net::tls::expiries();
-    expiries.retain(|expiry| expiry.is_soon);
-    expiries.sort_by_key(|expiry| (expiry.flag.clone(), expiry.not_after));
-    expiries.dedup_by_key(|expiry| expiry.flag.clone());
-    let warn = |expiry: Expiry| {
-        let topic = if expiry.flag.starts_with("--peer-") { Topic::PeerCertificate } else { Topic::ClientCertificate };
-        Warning {
-            topic: topic.into(),
-            seconds_left: Some(expiry.seconds_left()),
-            flag: expiry.flag,
-            ..Warning::default()
-        }
-    };
-    expiries.into_iter().map(warn).collect()
 }
 
 fn status_json(status: Option<(Status, Report)>) -> String {
@@ -212,12 +186,15 @@ fn status_json(status: Option<(Status, Report)>) -> String {
     // Members do not always agree on the origin, and have no ID until they first reach a leader.
     let cluster = (own.history_id != 0).then(|| format!("{:x}-{:x}-{:x}", own.cluster_id, own.history_id, own.branch));
     let round_trips: Vec<_> = status.round_trips.iter().map(|it| json!({"between": it.between, "ms": it.ms})).collect();
+    let finding = |it: &Finding| json!({"code": it.code, "severity": it.severity().name(), "text": it.text});
     let mut value = json!({
         "healthy": status.is_healthy,
         "quorum": status.has_quorum,
         "failures_tolerated": status.failures_tolerated,
         "summary": status.summary,
-        "details": status.details,
+        "details": status.findings.iter().map(|it| &it.text).collect::<Vec<_>>(),
+        "findings": status.findings.iter().map(finding).collect::<Vec<_>>(),
+        "members": status.members.iter().map(member_json).collect::<Vec<_>>(),
         "round_trips": round_trips,
         "cluster": cluster,
     });
@@ -225,4 +202,20 @@ fn status_json(status: Option<(Status, Report)>) -> String {
         value["prefix_withheld"] = true.into();
     }
     value.to_string()
+}
+
+fn member_json(member: &MemberStatus) -> serde_json::Value {
+    let report = member.report.as_ref();
+    json!({
+        "name": member.name,
+        "id": format!("{:x}", member.id),
+        "role": member.role,
+        "state": member.state,
+        "revision": report.map(|it| it.revision),
+        "db_bytes": report.and_then(|it| it.db_bytes),
+        "quota_bytes": report.and_then(|it| it.quota_bytes),
+        "free_bytes": report.and_then(|it| it.free_bytes),
+        "has_backup": report.and_then(|it| it.has_backup),
+        "archived_revision": report.and_then(|it| it.archived_revision),
+    })
 }

@@ -7,7 +7,7 @@
 mod clients;
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_node::freshness::Stale;
+use cetera_node::conditions::Condition;
 use cetera_proto::services::{Kind, Method, MethodId, ServiceId};
 
 use self::clients::Clients;
@@ -73,7 +73,7 @@ impl Admission {
         self.next_leader_poll_ms = now_ms + cx.settings.election_ms;
         self.need_leader.retain(|(call, _)| cx.is_open(*call));
         let is_leaderless = cx.published.leader == 0;
-        let is_stale = is_leaderless || cx.published.staleness(now_ms).is_some();
+        let is_stale = !cx.conditions.is_current();
         self.leaderless_polls = if is_leaderless { self.leaderless_polls + 1 } else { 0 };
         self.stale_polls = if is_stale { self.stale_polls + 1 } else { 0 };
         if self.stale_polls < LEADERLESS_POLLS_MAX {
@@ -99,10 +99,8 @@ fn is_served_by_leader(method: MethodId) -> bool {
 fn lacks_leader<N: NodeAccess>(cx: &Context<N>, method: MethodId) -> bool {
     let (published, now_ms) = (&cx.published, cx.node.now_ms());
     let is_new_leader = published.leader != 0 && now_ms < published.leader_since_ms + cx.settings.election_ms;
-    match published.staleness(now_ms) {
-        Some(Stale::Behind) if is_served_by_leader(method) => false,
-        stale => stale.is_some() && !is_new_leader,
-    }
+    let matters = |it: Condition| it.row().is_stale && !(it == Condition::Stale && is_served_by_leader(method));
+    cx.conditions.iter().any(matters) && !is_new_leader
 }
 
 /// Checks that this member can serve the method in its current state (G-9, G-10).
@@ -122,14 +120,16 @@ pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> R
     }
     // A learner serves only serializable ranges. That is checked once the request has arrived.
     let learners_too = matches!(method.id, MethodId::Range | MethodId::Status | MethodId::Snapshot);
-    if cx.published.is_restricted() && !learners_too {
+    if cx.conditions.contains(Condition::Learner) && !learners_too {
         return Err(Error::NotSupportedForLearner);
     }
     let of_state = matches!(
         method.service_id,
         ServiceId::Kv | ServiceId::Watch | ServiceId::Lock | ServiceId::Election | ServiceId::Browse
     );
-    if (cx.published.withholds_state() && of_state) || (cx.published.fenced && method.id == MethodId::Snapshot) {
+    // The data of another history is intact, and an operator may need a snapshot of it.
+    let exports_damage = cx.published.fenced && method.id == MethodId::Snapshot;
+    if cx.conditions.any(|row| row.withholds_keys) && (of_state || exports_damage) {
         return Err(Error::Unhealthy);
     }
     Ok(())

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::RESPONSE_BYTES_MAX;
+use cetera_node::conditions::Conditions;
 use cetera_node::event::{Event, LeaseCheck, Proposal, Renewal, Reply, Ticket};
 use cetera_node::published::Published;
 use cetera_proto::services::ServiceId;
@@ -46,6 +47,8 @@ pub(crate) struct Context<N> {
     pub(crate) sizes: ResponseSizes,
     /// The state that this batch is served from.
     pub(crate) published: Arc<Published>,
+    /// The member's conditions at the start of this batch.
+    pub(crate) conditions: Conditions,
     /// Whether a peer has reported that this member was removed.
     pub(crate) is_removed: bool,
     pub(crate) headers: Headers,
@@ -86,6 +89,7 @@ impl<N: NodeAccess> Context<N> {
         Context {
             frontend,
             headers: Headers::new(published.cluster_id, published.member_id),
+            conditions: Conditions::of(&published, node.now_ms()),
             published,
             is_removed: false,
             logins: node.logins(),
@@ -109,6 +113,7 @@ impl<N: NodeAccess> Context<N> {
 
     pub(crate) fn refresh(&mut self) {
         self.published = self.node.published();
+        self.conditions = Conditions::of(&self.published, self.node.now_ms());
         self.is_removed = self.node.is_removed();
         self.headers.set_term(self.published.term);
     }

@@ -521,9 +521,7 @@ impl<N: NodeAccess> Services for RpcServices<N> {
     }
 
     fn is_quiet(&self) -> bool {
-        let published = &self.cx.published;
-        let is_healthy = published.leader != 0 && published.staleness(self.cx.node.now_ms()).is_none();
-        is_healthy
+        self.cx.conditions.is_current()
             && !self.is_member_busy
             && self.watch.is_quiet()
             && self.kv.is_quiet()

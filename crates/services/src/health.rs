@@ -1,5 +1,5 @@
 //! Implements the standard gRPC health service (G-15). The only known service name is `""`, which is serving unless
-//! this member is stale.
+//! one of this member's conditions says otherwise.
 
 use std::collections::BTreeMap;
 
@@ -91,10 +91,7 @@ impl<N: NodeAccess> Service<N> for Health {
 }
 
 fn current<N: NodeAccess>(cx: &Context<N>) -> ServingStatus {
-    match cx.published.staleness(cx.node.now_ms()) {
-        None => ServingStatus::Serving,
-        Some(_) => ServingStatus::NotServing,
-    }
+    if cx.conditions.any(|row| row.is_not_serving) { ServingStatus::NotServing } else { ServingStatus::Serving }
 }
 
 fn send<N: NodeAccess>(cx: &mut Context<N>, call: CallId, status: ServingStatus) {

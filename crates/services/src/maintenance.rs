@@ -113,16 +113,7 @@ impl Maintenance {
 /// Builds the Status response (M-2).
 fn status<N: NodeAccess>(cx: &Context<N>) -> StatusResponse {
     let published = &cx.published;
-    let mut errors = Vec::new();
-    if published.leader == 0 {
-        errors.push(Error::NoLeader.row().1.to_string());
-    }
-    if published.history.isolated {
-        errors.push(format!("{}: other members belong to a different cluster history", Error::Unhealthy.row().1));
-    }
-    if cx.node.disk_low() {
-        errors.push(format!("{}: the disk is nearly full", Error::NoSpace.row().1));
-    }
+    let mut errors: Vec<_> = cx.conditions.iter().filter_map(|it| it.row().error).map(str::to_owned).collect();
     errors.extend(published.alarms.iter().map(alarm_text));
     StatusResponse {
         header: None,

@@ -147,7 +147,7 @@ impl<N: NodeAccess> Context<N> {
         if !published.auth.is_enabled() {
             // The client may be resuming because auth was enabled, which this member must know to continue its watches.
             let may_resume = method.id == MethodId::Watch && caller.is_clientv3 && caller.token().is_some();
-            return may_resume && published.staleness(self.node.now_ms()).is_none();
+            return may_resume && self.conditions.is_current();
         }
         let token = caller.token().filter(|_| method.id != MethodId::Authenticate);
         let Some(token) = token else { return false };

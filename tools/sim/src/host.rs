@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use cetera_bugs::{Bug, is_injected};
 use cetera_node::Unarchived;
+use cetera_node::conditions::Conditions;
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Start};
 use cetera_node::standing::Patience;
@@ -176,8 +177,9 @@ impl Host {
         self.process.as_ref().is_some_and(|process| process.serving())
     }
 
-    pub(crate) fn is_stale(&self, core: &Core) -> bool {
-        self.node().is_some_and(|node| node.published().staleness(self.now_ms(core)).is_some())
+    /// Returns `None` if the member is not running.
+    pub(crate) fn conditions(&self, core: &Core) -> Option<Conditions> {
+        self.node().map(|node| Conditions::of(&node.published(), self.now_ms(core)))
     }
 
     pub(crate) fn leads(&self) -> bool {

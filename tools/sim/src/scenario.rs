@@ -421,7 +421,7 @@ impl Script {
 
     /// Whether a running member reports that it is stale.
     pub fn is_stale(&self, member: usize) -> bool {
-        self.world.hosts[member].is_stale(&self.world.core)
+        self.world.hosts[member].conditions(&self.world.core).is_some_and(|it| it.any(|row| row.is_stale))
     }
 
     /// Returns the number of terms that had a leader.

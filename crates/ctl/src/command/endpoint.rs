@@ -8,6 +8,7 @@ use crate::exit::{ERROR, Exit};
 use crate::printer::{Health, Output};
 use cetera_etcd::{Client, Code};
 use cetera_formats::format_duration;
+use cetera_node::conditions::Condition;
 use cetera_proto::etcdserverpb::{AlarmType, HashKvRequest, StatusRequest};
 use std::time::Instant;
 
@@ -61,7 +62,7 @@ fn health(invocation: &Invocation) -> Result<(), Exit> {
     Ok(())
 }
 
-/// Checks that a linearizable read succeeds and that no alarm is active.
+/// Checks that a linearizable read succeeds and that the member has no alarm or other condition that fails `/health`.
 async fn check(client: Client, endpoint: String) -> Health {
     let start = Instant::now();
     let read = rpc::get(&client, "health").await;
@@ -71,7 +72,14 @@ async fn check(client: Client, endpoint: String) -> Health {
         Err(e) if e.0.code != Code::PermissionDenied => e.to_string(),
         _ => alarms(&client).await,
     };
+    let error = if error.is_empty() { condition(&client).await.unwrap_or_default().to_owned() } else { error };
     Health { endpoint, healthy: error.is_empty(), took, error }
+}
+
+/// Returns the first error of `Status` that makes a member unhealthy. A caller without a user cannot see any.
+async fn condition(client: &Client) -> Option<&'static str> {
+    let status = rpc::quietly(rpc::call(client, &StatusRequest {})).await.ok()?;
+    Condition::of_errors(&status.errors).first(|row| row.health.and(row.error))
 }
 
 /// Describes the active alarms, or returns an empty string if there are none.

@@ -1,14 +1,17 @@
 //! Implements `status`, which prints a member's summary of the cluster. It uses HTTP and no login, so it also works
 //! without a quorum.
 
+mod text;
+
 use std::time::{Duration, Instant};
 
 use cetera_etcd::Code;
-use cetera_formats::{redact, report_line};
+use cetera_formats::redact;
+use cetera_node::conditions::{Condition, Severity};
 use cetera_proto::ceterapb::TopRequest;
 use cetera_proto::etcdserverpb::{MemberListRequest, StatusRequest};
 use futures_util::future::join_all;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::MAINTENANCE;
 use crate::cli::report::json_line;
@@ -20,7 +23,10 @@ pub(super) const COMMAND: Command = Command {
     long: "Explains whether the cluster is healthy, how many failures it can survive, and what to do about a problem.
 
 Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint reports its status.",
-    flags: &[Flag::duration("wait", "0s", "how long to wait for the cluster to become healthy")],
+    flags: &[
+        Flag::duration("wait", "0s", "how long to wait for the cluster to become healthy"),
+        Flag::text("fail-on", "unhealthy", "set to \"warning\" to exit with 1 if a healthy cluster has a warning"),
+    ],
     needs_full_name: true,
     ..Command::new("status", "Explains the health of a Cetera cluster", run).group(MAINTENANCE)
 };
@@ -45,15 +51,19 @@ impl From<String> for Failure {
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     invocation.require_args(0, "status takes no arguments")?;
+    let fails_on_warning = match invocation.flags.text("fail-on") {
+        "unhealthy" => false,
+        "warning" => true,
+        _ => return Err(Exit::bad_args("--fail-on must be unhealthy or warning")),
+    };
+    let passes = |status: &Value| status["healthy"] == true && !(fails_on_warning && has_warning(status));
     let (session, started) = (Session::open_lazily(invocation)?, Instant::now());
     if !session.format.is_simple() && !session.format.is_json() {
         return Err(Exit::new(BAD_FEATURE, "status supports only the simple and json formats"));
     }
     let mut status = loop {
         let status = session.block_on(find(&session));
-        if status.as_ref().is_ok_and(|it| it["healthy"] == true)
-            || started.elapsed() >= invocation.flags.duration("wait")
-        {
+        if status.as_ref().is_ok_and(passes) || started.elapsed() >= invocation.flags.duration("wait") {
             break status.map_err(|error| Exit::new(BAD_CONNECTION, error))?;
         }
         std::thread::sleep(RETRY);
@@ -62,13 +72,34 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if status["prefix_withheld"] == true {
         let top = session.call_own("top", &TopRequest { limit: 1, ..TopRequest::default() });
         let growth = top.map_or_else(|_| NO_PREFIX.to_owned(), |top| top.growth);
-        let details = status["details"].as_array_mut().filter(|_| !growth.is_empty());
-        details.into_iter().for_each(|details| details.push(growth.clone().into()));
+        if !growth.is_empty() {
+            add(&mut status, Condition::Growth, growth);
+        }
     }
     print(
-        if session.format.is_json() { json_line(&redact(&status.to_string())) } else { sentences(&status) }.as_bytes(),
+        if session.format.is_json() { json_line(&redact(&status.to_string())) } else { text::overview(&status) }
+            .as_bytes(),
     )?;
-    if status["healthy"] == true { Ok(()) } else { Err(Exit::silent(1)) }
+    if passes(&status) { Ok(()) } else { Err(Exit::silent(1)) }
+}
+
+/// An older release gives no severities, so any of its details may be a warning.
+fn has_warning(status: &Value) -> bool {
+    let findings = status["findings"].as_array().or(status["details"].as_array());
+    findings.into_iter().flatten().any(|finding| finding["severity"] != Severity::Notice.name())
+}
+
+/// Adds a notice at the end, or a warning before the notices.
+fn add(status: &mut Value, condition: Condition, text: String) {
+    let severity = condition.row().severity;
+    let mut at = usize::MAX;
+    if let Some(findings) = status.get_mut("findings").and_then(Value::as_array_mut) {
+        at = findings.partition_point(|it| severity == Severity::Notice || it["severity"] != Severity::Notice.name());
+        findings.insert(at, json!({"code": condition.code(), "severity": severity.name(), "text": text}));
+    }
+    if let Some(details) = status["details"].as_array_mut() {
+        details.insert(at.min(details.len()), text.into());
+    }
 }
 
 async fn find(session: &Session) -> Result<Value, String> {
@@ -125,7 +156,8 @@ async fn identify(session: &Session, endpoint: &str) -> Result<Option<String>, S
 /// only if every endpoint says so of the same cluster.
 fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
     let reports = responses.iter().filter_map(|(endpoint, response)| Some((endpoint, response.as_ref().ok()?)));
-    let (first, chosen) = reports.min_by_key(|(_, it)| (it["quorum"] != true, it["healthy"] == true))?;
+    let (first, chosen) =
+        reports.min_by_key(|(_, it)| (it["quorum"] != true, it["healthy"] == true, it["findings"].is_null()))?;
     let is_other =
         |it: &Value| it["cluster"].is_string() && chosen["cluster"].is_string() && it["cluster"] != chosen["cluster"];
     let cluster_id = chosen["cluster"].as_str().and_then(|cluster| cluster.split('-').next());
@@ -143,34 +175,17 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
         Err(error) if error.message.contains(NO_PAGE) || chosen["healthy"] != true => None,
         Err(error) => Some(format!("{endpoint} did not report its status: {}.", error.message)),
     });
-    let (objections, mut status): (Vec<_>, _) = (objections.map(Value::from).collect(), chosen.clone());
+    let (objections, mut status): (Vec<_>, _) = (objections.collect(), chosen.clone());
     if chosen["healthy"] == true && !objections.is_empty() {
         status["healthy"] = false.into();
         status["summary"] = format!("The endpoints do not agree. The cluster at {first} reports no problem.").into();
     }
-    status["details"].as_array_mut().into_iter().for_each(|details| details.extend(objections.iter().cloned()));
+    objections.into_iter().for_each(|text| add(&mut status, Condition::EndpointsDisagree, text));
     Some(status)
-}
-
-/// Members choose their names, so control characters are escaped.
-fn sentences(status: &Value) -> String {
-    let line = |text: &Value| report_line(text.as_str().unwrap_or_default()) + "\n";
-    let details = status["details"].as_array().into_iter().flatten();
-    let text = details.fold(line(&status["summary"]), |text, detail| text + "- " + &line(detail));
-    let round_trips: Vec<_> = status["round_trips"].as_array().into_iter().flatten().filter_map(round_trip).collect();
-    if round_trips.is_empty() { text } else { format!("{text}Round trips:\n{}", round_trips.concat()) }
-}
-
-fn round_trip(link: &Value) -> Option<String> {
-    let name = |at: usize| link["between"][at].as_str().map(report_line);
-    let ms = link["ms"].as_u64().map(|ms| if ms == 0 { "<1".to_owned() } else { ms.to_string() })?;
-    Some(format!("  {} and {}: {ms} ms\n", name(0)?, name(1)?))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

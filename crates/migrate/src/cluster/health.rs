@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use cetera_node::conditions::Condition;
+
 use super::{Cluster, Hash, Member, Role};
 use crate::findings::Findings;
 use crate::findings::Severity::{Blocker, Unchecked, Warning};
@@ -177,7 +179,10 @@ impl Cluster {
             add(Blocker, "no-leader", "It has no leader.", "Check its log and its connections to the other members.");
         }
         let errors = member.status.iter().flat_map(|status| &status.errors);
-        for error in errors.filter(|error| parse_alarm(error).is_none() && !error.ends_with("no leader")) {
+        // These have their own findings, with remedies for a migration.
+        let described =
+            [Condition::NoLeader, Condition::Stale, Condition::Fenced, Condition::Disputed].map(|it| it.row().error);
+        for error in errors.filter(|error| parse_alarm(error).is_none() && !described.contains(&Some(error))) {
             add(Blocker, "member-error", &format!("It reports an error: {error}."), "Resolve it; its log has details.");
         }
     }

@@ -9,6 +9,7 @@ use cetera_state::member::Member;
 use super::compression::CompressionReport;
 use super::learners::claimed_urls;
 use super::warnings::Warning;
+use crate::conditions::{Condition, Conditions, Finding};
 use crate::history::History;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq, prost::Enumeration)]
@@ -129,6 +130,19 @@ pub struct Report {
     /// Absent if its release does not support compression.
     #[prost(message, optional, tag = "39")]
     pub compression: Option<CompressionReport>,
+    /// Its conditions. Older releases omit the fields from here on, and have only the first problem.
+    #[prost(message, repeated, tag = "40")]
+    pub findings: Vec<Finding>,
+    #[prost(uint64, optional, tag = "41")]
+    pub db_bytes: Option<u64>,
+    #[prost(uint64, optional, tag = "42")]
+    pub quota_bytes: Option<u64>,
+    /// The free space of its fullest volume. The shell sets this.
+    #[prost(uint64, optional, tag = "43")]
+    pub free_bytes: Option<u64>,
+    /// The last revision that it knows to be in the backup. The shell sets this.
+    #[prost(int64, optional, tag = "44")]
+    pub archived_revision: Option<i64>,
 }
 
 /// The widest scope in which a member listens without TLS.
@@ -203,6 +217,33 @@ impl Survey {
 }
 
 impl Report {
+    /// Adds a condition of this process.
+    pub fn add(&mut self, finding: Finding) {
+        if self.problem.is_empty() && finding.degrades {
+            self.problem.clone_from(&finding.text);
+        }
+        self.findings.push(finding);
+    }
+
+    /// Returns its conditions. Those of an older release are inferred from the other fields.
+    pub fn conditions(&self) -> Conditions {
+        let inferred = [
+            (self.is_lost, Condition::DirectoryLost),
+            (self.is_stopped, Condition::Outdated),
+            (self.is_fenced, Condition::Fenced),
+            (self.has_unfit_disk, Condition::DiskStalled),
+        ];
+        let inferred = inferred.into_iter().filter(|(holds, _)| *holds && self.findings.is_empty());
+        Conditions::default().with(self.findings.iter().filter_map(Finding::condition)).with(inferred.map(|(_, it)| it))
+    }
+
+    /// Returns what the status repeats of this report.
+    pub(super) fn problems(&self) -> Vec<Finding> {
+        let older = self.findings.is_empty().then(|| Finding::new(Condition::OlderProblem, self.problem.clone()));
+        let findings = self.findings.iter().cloned().chain(older).filter(|finding| !finding.text.is_empty());
+        findings.map(|it| Finding { text: format!("{} needs attention. {}", self.label(), it.text), ..it }).collect()
+    }
+
     pub fn history(&self) -> History {
         History { origin: self.origin, id: self.history_id, branch: self.branch }
     }

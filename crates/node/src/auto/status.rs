@@ -1,5 +1,6 @@
-//! Summarizes a survey in plain sentences, for `cetera status` and the console.
+//! Combines the members' conditions into the cluster's, and describes them for `cetera status` and the console.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use cetera_proto::etcdserverpb::AlarmType;
@@ -8,21 +9,56 @@ use cetera_rng::member_id::is_automatic;
 use super::compression;
 use super::report::{Listed, Phase, Report, Silence, Survey};
 use super::warnings::{self, Topic, Warning};
+use crate::conditions::{Condition, Finding, Severity};
 
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Status {
     /// Whether every member is up to date and nothing needs attention.
     pub is_healthy: bool,
+    /// Whether a write can commit.
     pub has_quorum: bool,
     /// The number of further members that can fail without a loss of the quorum.
     pub failures_tolerated: usize,
     pub summary: String,
-    /// One paragraph per problem or notice, with what happens next or what to do.
+    /// The texts of `findings`.
     pub details: Vec<String>,
     /// One entry per measured link, sorted by name.
     pub round_trips: Vec<RoundTrip>,
     /// Whether the keys are filling a quota or a disk, or have filled the quota.
     pub is_filling: bool,
+    /// The most severe comes first.
+    pub findings: Vec<Finding>,
+    /// Sorted by name.
+    pub members: Vec<MemberStatus>,
+}
+
+/// One line of the overview.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct MemberStatus {
+    pub name: String,
+    pub id: u64,
+    /// `leader`, `voter`, `learner` or `replica`.
+    pub role: &'static str,
+    /// `ok`, `unknown`, or the code of its most severe condition.
+    pub state: String,
+    /// `None` for etcd, and for a member that did not respond.
+    pub report: Option<Report>,
+}
+
+impl MemberStatus {
+    fn of(member: &Listed, leader: u64, report: Option<&Report>, findings: &[Finding]) -> MemberStatus {
+        let roles = [(member.id == leader, "leader"), (member.is_replica(), "replica"), (member.is_learner, "learner")];
+        let all = findings.iter().chain(report.iter().flat_map(|report| &report.findings));
+        let worst = all.filter(|it| it.severity() > Severity::Notice).min_by_key(|it| Reverse(it.severity));
+        MemberStatus {
+            name: member.label(),
+            id: member.id,
+            role: roles.into_iter().find(|(holds, _)| *holds).map_or("voter", |(_, role)| role),
+            state: worst.map_or(if report.is_some() { "ok" } else { "unknown" }, |it| &it.code).to_owned(),
+            report: report.cloned(),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -49,16 +85,32 @@ impl Status {
             let leader = it.member(it.leader).map(|leader| survey.of(&leader.peer_urls));
             it.has_quorum || it.leader != it.member_id && leader.is_some_and(|response| response.is_err())
         };
-        let mut status = match led.filter(is_usable).max_by_key(|report| (report.has_quorum, report.last_term)) {
-            Some(view) => with_quorum(view, &reports, survey),
-            None => without_quorum(&reports, survey),
+        let view = led.filter(is_usable).max_by_key(|report| (report.has_quorum, report.last_term)).copied();
+        let mut related = reports.clone();
+        related.retain(|report| report.shares_history(view.unwrap_or(own)));
+        let (forecasts, are_of_keys): (Vec<_>, Vec<_>) = warnings::describe(&related).into_iter().unzip();
+        let mut status = view.and_then(|view| with_quorum(view, &reports, survey, &forecasts)).unwrap_or_else(|| {
+            let (summary, findings) = without_quorum(&reports, survey);
+            let members = view.unwrap_or(own).members.iter().map(|member| {
+                let report = related.iter().copied().find(|report| report.member_id == member.id);
+                MemberStatus::of(member, 0, report, &report.map(Report::problems).unwrap_or_default())
+            });
+            Status {
+                summary,
+                findings: [findings, forecasts].concat(),
+                members: members.collect(),
+                ..Status::default()
+            }
+        });
+        status.is_filling = own.alarms.contains(&(AlarmType::Nospace as i32)) || are_of_keys.contains(&true);
+        status.members.sort_by(|one, other| one.name.cmp(&other.name));
+        status.findings.sort_by_key(|finding| Reverse((finding.severity, finding.degrades)));
+        status.details = status.findings.iter().map(|finding| finding.text.clone()).collect();
+        status.summary += &match status.findings.iter().filter(|it| it.severity() == Severity::Warning).count() {
+            0 => String::new(),
+            1 => " There is 1 warning.".to_owned(),
+            count => format!(" There are {count} warnings."),
         };
-        reports.retain(|report| report.shares_history(own));
-        status.is_filling = own.alarms.contains(&(AlarmType::Nospace as i32));
-        for (detail, is_of_keys) in warnings::describe(&reports) {
-            status.details.push(detail);
-            status.is_filling |= is_of_keys;
-        }
         status
     }
 
@@ -76,7 +128,8 @@ impl Status {
     }
 }
 
-fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
+/// Describes a cluster that has a leader. Returns `None` if it cannot commit a write.
+fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &[Finding]) -> Option<Status> {
     let report_of =
         |it: &Listed| reports.iter().find(|report| report.member_id == it.id && report.shares_history(view));
     let mut members = view.members.clone();
@@ -87,18 +140,38 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
             || report_of(member).map_or_else(|| is_only_connected(view, member, survey), |report| report.leader != 0);
         member.is_current = member.is_active;
     }
-    let mut details: Vec<String> = view.alarms.iter().map(|alarm| describe_alarm(*alarm).to_owned()).collect();
+    let conditions_of = |member: &Listed| report_of(member).map(|report| report.conditions()).unwrap_or_default();
+    let voters = members.iter().filter(|member| !member.is_learner);
+    // The leader stays in contact with a voter whose disk hangs.
+    let acknowledges = |voter: &&Listed| {
+        let conditions = conditions_of(voter);
+        let may_hang = conditions.contains(Condition::DiskStalled) && !voter.is_current;
+        voter.is_active && !conditions.any(|row| row.is_silent) && !may_hang
+    };
+    let (up, total) = (voters.clone().filter(|voter| voter.is_current).count(), voters.clone().count());
+    if voters.filter(acknowledges).count() <= total / 2 {
+        return None;
+    }
+    let alarms = view.alarms.iter().map(|alarm| Condition::of_alarm(*alarm));
+    let mut findings: Vec<_> = alarms.map(|alarm| Finding::new(alarm, alarm.row().text())).collect();
     let is_outsider = |it: &&&Report| !it.shares_history(view) || view.member(it.member_id).is_none();
+    let mut lines = Vec::new();
     for member in &members {
-        // The process that now has a lost member's address is described below.
-        if member.is_active || !reports.iter().filter(is_outsider).any(|it| it.peer_urls == member.peer_urls) {
-            details.extend(describe_member(member, report_of(member).copied(), view.is_migrating));
+        let report = report_of(member).copied();
+        let mut found = report.map(Report::problems).unwrap_or_default();
+        if !found.iter().any(|finding| finding.degrades) {
+            found.extend(describe_member(member, report, view.is_migrating));
         }
-        let is_unchecked = report_of(member).is_none() && survey.of(&member.peer_urls) == Err(Silence::Unreachable);
+        let is_unchecked = report.is_none() && survey.of(&member.peer_urls) == Err(Silence::Unreachable);
         // A broken link is described below.
         let lacks_link = reports.iter().any(|it| it.member(member.id).is_some_and(|it| it.is_disconnected));
         if member.is_active && is_unchecked && !(lacks_link && member.is_current && !member.is_learner) {
-            details.push(format!("{} {UNCHECKED}", member.label()));
+            found.push(about(Condition::MemberUnchecked, member));
+        }
+        lines.push(MemberStatus::of(member, view.leader, report, &found));
+        // The process that now has a lost member's address is described below.
+        if member.is_active || !reports.iter().filter(is_outsider).any(|it| it.peer_urls == member.peer_urls) {
+            findings.append(&mut found);
         }
     }
     let views = |one: &Listed, other: &Listed| {
@@ -113,11 +186,10 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
         round_trips.extend(ms.map(|ms| RoundTrip { between: [one.label(), other.label()], ms }));
         let are_voting = [one, other].iter().all(|member| member.is_current && !member.is_learner);
         if are_voting && views(one, other).any(|it| it.is_disconnected) && !views(one, other).any(|it| it.is_stalled) {
-            let (one, other) = (one.label(), other.label());
-            details.push(format!("{one} and {other} are not connected. If that lasts, check the network and DNS."));
+            findings.push(Finding::between(Condition::LinkDown, &[one.label(), other.label()]));
         }
     }
-    details.extend(describe_stalls(reports.iter().copied().filter(|report| report.shares_history(view))));
+    findings.extend(describe_stalls(reports.iter().copied().filter(|report| report.shares_history(view))));
     // Two followers that cannot reach each other count as one, because they cannot elect the next leader together.
     let mut connected: Vec<&Listed> = Vec::new();
     for voter in members.iter().filter(|member| member.is_current && !member.is_learner) {
@@ -125,40 +197,20 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
             connected.push(voter);
         }
     }
-    let is_joining = reports.iter().any(|report| report.joins != 0);
-    let has_conflict = reports.iter().any(|report| report.phase() != Phase::Empty && !report.shares_history(view));
-    let has_expired = reports.iter().flat_map(|report| &report.warnings).any(Warning::has_expired);
-    let is_healthy = details.is_empty()
-        && !(is_joining || has_conflict || has_expired)
-        && members.iter().all(|member| member.is_current);
-    details.extend(reports.iter().filter(is_outsider).map(|report| describe_outsider(report, view)));
+    findings.extend(reports.iter().filter(is_outsider).map(|report| describe_outsider(report, view, &members)));
     for learner in members.iter().filter(|it| it.is_learner && it.is_current && !is_automatic(it.id)) {
-        let (name, id) = (learner.label(), learner.id);
-        details.push(match learner.is_replica() {
-            true => format!("{name} is a read replica, and is up to date."),
-            false => format!("{name} is a learner. To let it vote, run `etcdctl member promote {id:x}`."),
-        });
+        findings.push(about(if learner.is_replica() { Condition::Replica } else { Condition::Learner }, learner));
     }
-    // This is normal during a rolling restart that changes the flags, so it does not count against the health.
     for report in members.iter().filter(|member| !member.is_replica()).filter_map(report_of) {
-        let name = report.label();
-        if report.has_backup == Some(false) && reports.iter().any(|it| it.has_backup == Some(true)) {
-            details.push(format!("{name} lacks --backup-url, so nothing is archived while it leads."));
-        } else if report.has_auto_restore == Some(false) && reports.iter().any(|it| it.has_auto_restore == Some(true)) {
-            details.push(format!("{name} lacks --backup-auto-restore, so no member would restore the backup."));
-        }
+        findings.extend(describe_flags(report, reports));
     }
     let reported: Vec<_> = members.iter().map(|member| (member, report_of(member).copied())).collect();
-    details.extend(compression::describe(&reported, view.is_migrating));
-    if view.is_migrating {
-        details.push(MIGRATING.to_owned());
-    }
-    let voters = members.iter().filter(|member| !member.is_learner);
-    let (up, total) = (voters.clone().filter(|voter| voter.is_current).count(), voters.count());
-    if !view.has_quorum && up <= total / 2 {
-        return without_quorum(reports, survey);
-    }
-    connected.retain(|voter| report_of(voter).is_none_or(|report| !report.has_unfit_disk));
+    let compression = compression::describe(&reported, view.is_migrating).into_iter();
+    findings.extend(compression.map(|text| Finding::new(Condition::Compression, text)));
+    findings.extend(view.is_migrating.then(|| Finding::new(Condition::Migrating, Condition::Migrating.row().text())));
+    findings.extend_from_slice(forecasts);
+    let is_healthy = !findings.iter().any(|finding| finding.degrades);
+    connected.retain(|voter| !conditions_of(voter).any(|row| row.is_unreliable));
     let failures_tolerated = connected.len().saturating_sub(total / 2 + 1);
     let summary = format!(
         "The cluster {}. {}, and {} is the leader. It {}.",
@@ -179,7 +231,23 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
             count => format!("can survive the failure of {count} members"),
         }
     );
-    Status { is_healthy, has_quorum: true, failures_tolerated, summary, details, round_trips, is_filling: false }
+    let status = Status { is_healthy, has_quorum: true, failures_tolerated, summary, ..Status::default() };
+    Some(Status { findings, round_trips, members: lines, ..status })
+}
+
+fn about(condition: Condition, member: &Listed) -> Finding {
+    Finding::about(condition, &member.label(), member.id)
+}
+
+fn describe_flags(report: &Report, reports: &[&Report]) -> Option<Finding> {
+    let lack = if report.has_backup == Some(false) && reports.iter().any(|it| it.has_backup == Some(true)) {
+        "--backup-url, so nothing is archived while it leads"
+    } else if report.has_auto_restore == Some(false) && reports.iter().any(|it| it.has_auto_restore == Some(true)) {
+        "--backup-auto-restore, so no member would restore the backup"
+    } else {
+        return None;
+    };
+    Some(Finding::new(Condition::FlagsDiffer, format!("{} lacks {lack}.", report.label())))
 }
 
 /// Returns whether `member` did not respond to the survey, although `view` has working connections with it.
@@ -187,71 +255,57 @@ fn is_only_connected(view: &Report, member: &Listed, survey: &Survey) -> bool {
     survey.of(&member.peer_urls).is_err() && view.member(member.id).is_some_and(|it| !it.is_disconnected)
 }
 
-fn describe_stalls<'a>(reports: impl Iterator<Item = &'a Report>) -> BTreeSet<String> {
-    let describe = |mut names: [String; 2]| {
+fn describe_stalls<'a>(reports: impl Iterator<Item = &'a Report>) -> Vec<Finding> {
+    let sorted = |mut names: [String; 2]| {
         names.sort();
-        format!(
-            "The link between {} carries heartbeats, but no log entries. If that lasts, check the MTU along the path, \
-             and any firewall or proxy between the two.",
-            names.join(" and ")
-        )
+        names
     };
     let links = reports.flat_map(|report| report.members.iter().map(move |member| (report, member)));
-    links.filter(|(_, member)| member.is_stalled).map(|(report, it)| describe([report.label(), it.label()])).collect()
+    let stalled =
+        links.filter(|(_, member)| member.is_stalled).map(|(report, it)| sorted([report.label(), it.label()]));
+    stalled.collect::<BTreeSet<_>>().iter().map(|names| Finding::between(Condition::LinkStalled, names)).collect()
 }
 
-fn describe_member(member: &Listed, report: Option<&Report>, is_migrating: bool) -> Option<String> {
-    let (name, id) = (member.label(), member.id);
-    Some(match report {
-        Some(report) if !report.problem.is_empty() => format!("{name} needs attention. {}", report.problem),
-        Some(_) if !member.is_active => {
-            format!("{name} is running, but is not connected to the leader. If that lasts, check the network and DNS.")
+/// Describes a member that reports no problem of its own.
+fn describe_member(member: &Listed, report: Option<&Report>, is_migrating: bool) -> Option<Finding> {
+    let condition = match report.map(Report::conditions) {
+        Some(own) if !member.is_active || own.contains(Condition::NoLeader) => Condition::NoLeader,
+        None if !member.is_active && member.is_replica() => Condition::ReplicaDown,
+        None if !member.is_active && is_migrating => {
+            let text = format!("{} is down. Start it again, or replace it manually.", member.label());
+            return Some(Finding::new(Condition::MemberDown, text));
         }
-        None if !member.is_active && member.is_replica() => format!(
-            "The read replica {name} is down or unreachable, which does not affect the quorum. If it is gone for \
-             good, run `etcdctl member remove {id:x}`."
-        ),
-        None if !member.is_active && is_migrating => format!("{name} is down. Start it again, or replace it manually."),
-        None if !member.is_active => format!(
-            "{name} is down. Start it again; if its data is lost, --initial-cluster-state=auto replaces it. If it is \
-             gone for good, run `etcdctl member remove {id:x}`."
-        ),
-        _ if member.is_outpaced => format!(
-            "{name} is behind, and either its lag is growing or the leader had to discard log entries that it still \
-             needed. If this lasts, it cannot keep up: reduce the writes until it has caught up, or give it a faster \
-             disk or network. If the leader's disk is nearly full, free some space there."
-        ),
-        _ if member.is_learner && is_automatic(id) => {
-            format!("{name} has joined as a learner. The leader will promote it once it has caught up.")
-        }
-        _ if !member.is_current => format!("{name} is behind. The leader is sending it the missing data."),
+        None if !member.is_active => Condition::MemberDown,
+        _ if member.is_outpaced => Condition::MemberOutpaced,
+        _ if member.is_learner && is_automatic(member.id) => Condition::MemberJoining,
+        _ if !member.is_current => Condition::MemberBehind,
+        Some(own) if own.contains(Condition::Stale) => Condition::Stale,
         _ => return None,
-    })
+    };
+    Some(about(condition, member))
 }
 
-fn describe_outsider(report: &Report, view: &Report) -> String {
-    let name = report.label();
-    match report.phase() {
-        Phase::Empty => describe_empty(report),
-        _ if report.is_stopped => format!("{name} needs attention. {}", report.problem),
-        _ if report.shares_history(view) => format!("{name} is running, but is not a member of this cluster."),
-        _ => describe_conflict(report, view),
-    }
+fn describe_outsider(report: &Report, view: &Report, members: &[Listed]) -> Finding {
+    let (condition, text) = match report.phase() {
+        Phase::Empty if report.joins != 0 => (Condition::MemberJoining, describe_empty(report)),
+        Phase::Empty => (Condition::MemberWaiting, describe_empty(report)),
+        _ if report.shares_history(view) => {
+            (Condition::Removed, Finding::about(Condition::Removed, &report.label(), 0).text)
+        }
+        _ => (Condition::HistoryConflict, describe_conflict(report, view)),
+    };
+    let text = if report.is_stopped { format!("{} needs attention. {}", report.label(), report.problem) } else { text };
+    let displaces = members.iter().any(|member| !member.is_active && member.peer_urls == report.peer_urls);
+    Finding::new(if displaces && !condition.row().degrades { Condition::MemberDown } else { condition }, text)
 }
 
 fn describe_empty(report: &Report) -> String {
     format!("{} is empty. {}", report.label(), report.problem)
 }
 
-fn describe_alarm(alarm: i32) -> &'static str {
-    if alarm == AlarmType::Nospace as i32 {
-        "The NOSPACE alarm blocks writes. Delete keys and compact, or raise --quota-backend-bytes."
-    } else {
-        "The CORRUPT alarm blocks writes. Run `etcdctl alarm list`, and follow the recovery guide."
-    }
-}
-
-fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
+/// Returns the summary and the findings of a cluster that cannot commit a write.
+fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>) {
+    let outage = |text: String| Finding::new(Condition::NoQuorum, text);
     let holders = reports.iter().copied().filter(|report| report.phase() == Phase::Member);
     let Some(newest) = newest(holders.clone()) else {
         let describe = |report: &&Report| match report.phase() {
@@ -259,17 +313,16 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
             _ => format!("{} is waiting for the other initial members.", report.label()),
         };
         let summary = "The cluster is not available: no reachable member has data to serve.".to_owned();
-        return Status { summary, details: reports.iter().map(describe).collect(), ..Status::default() };
+        return (summary, reports.iter().map(describe).map(outage).collect());
     };
-    let impaired = holders.clone().filter(|report| !report.problem.is_empty());
-    let problems = impaired.map(|report| format!("{} needs attention. {}", report.label(), report.problem));
+    let problems = holders.clone().flat_map(Report::problems);
     if holders.clone().any(|report| report.is_stopped) {
         let summary = "The cluster is not available: members have outdated data, and do not serve it.".to_owned();
-        return Status { summary, details: problems.collect(), ..Status::default() };
+        return (summary, problems.collect());
     }
     if !holders.clone().all(|report| report.shares_history(newest)) {
         let summary = "The cluster is not available: it has no leader.".to_owned();
-        return Status { summary, details: vec![recovery_advice(holders)], ..Status::default() };
+        return (summary, vec![Finding::new(Condition::HistoryConflict, recovery_advice(holders))]);
     }
     let voters: Vec<&Listed> = newest.members.iter().filter(|member| !member.is_learner).collect();
     let absence = |voter: &&Listed| {
@@ -284,36 +337,44 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
         };
         Some(format!("{} {problem}.", voter.label()))
     };
-    let mut details: Vec<String> = voters.iter().filter_map(absence).collect();
-    details.sort();
-    let (up, total) = (voters.len() - details.len(), voters.len());
-    details.extend(problems);
-    let is_impaired = |voter: &&&Listed| holders.clone().any(|it| it.member_id == voter.id && !it.problem.is_empty());
+    let mut findings: Vec<Finding> = voters.iter().filter_map(absence).map(outage).collect();
+    findings.sort_by(|one, other| one.text.cmp(&other.text));
+    let (up, total) = (voters.len() - findings.len(), voters.len());
+    findings.extend(problems);
+    let has_fault = |it: &Finding| {
+        it.condition()
+            .is_none_or(|it| it.row().is_unreliable || [Condition::DiskSlow, Condition::OlderProblem].contains(&it))
+    };
+    let is_impaired = |voter: &&&Listed| {
+        holders.clone().any(|it| it.member_id == voter.id && !it.is_lost && it.problems().iter().any(has_fault))
+    };
     let stalls = describe_stalls(holders.clone());
-    let summary = if up > total / 2 && 2 * voters.iter().filter(is_impaired).count() >= total {
+    let summary = if up > total / 2 && up - voters.iter().filter(is_impaired).count() <= total / 2 {
+        findings.push(outage("No write can commit until a majority of the voting members works.".to_owned()));
         "The cluster is not available: too many of its voting members need attention.".to_owned()
     } else if up > total / 2 && !stalls.is_empty() {
-        details.extend(stalls);
+        findings.push(outage(Condition::NoQuorum.row().message.to_owned()));
+        findings.extend(stalls);
         "The cluster is not available: log entries do not get through between its members.".to_owned()
     } else if up > total / 2 || total == 0 {
-        details.push("If that lasts, check the network between the members, and their disks.".to_owned());
+        findings.push(outage("If that lasts, check the network between the members, and their disks.".to_owned()));
         "The cluster is not available: it is electing a leader.".to_owned()
     } else {
         if holders.clone().all(Report::is_replica) {
-            details
-                .push("This is the view of a read replica, which may only be cut off. Check the voters first.".into());
+            let text = "This is the view of a read replica, which may only be cut off. Check the voters first.";
+            findings.push(outage(text.to_owned()));
         }
         let is_expired = |it: &Warning| it.topic() == Topic::PeerCertificate && it.has_expired();
-        details.push(match holders.clone().flat_map(|report| &report.warnings).any(is_expired) {
+        findings.push(outage(match holders.clone().flat_map(|report| &report.warnings).any(is_expired) {
             true => {
                 "The other members may be running, so first renew the peer certificates of every member.".to_owned()
             }
             false => recovery_advice(holders),
-        });
+        }));
         let quorum = total / 2 + 1;
         format!("The cluster is not available: a quorum needs {quorum} of its {total} voting members, and it has {up}.")
     };
-    Status { summary, details, ..Status::default() }
+    (summary, findings)
 }
 
 fn newest<'a>(holders: impl Iterator<Item = &'a Report>) -> Option<&'a Report> {
@@ -344,17 +405,9 @@ pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> 
 }
 
 fn describe_conflict(one: &Report, other: &Report) -> String {
-    let [one, other] = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
-    format!(
-        "{one} and {other} have data from different clusters or histories. Either side may have the data that you want, \
-         so keep both, and follow the recovery guide for a history conflict."
-    )
+    let names = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
+    Finding::between(Condition::HistoryConflict, &names).text
 }
-
-const UNCHECKED: &str = "is connected, but does not respond to a new connection, so its health is unknown. If that \
-    lasts, check the peer certificates, the network and DNS before you restart any member.";
-const MIGRATING: &str =
-    "A migration from etcd is in progress, so members are not replaced automatically. See `cetera migrate status`.";
 
 #[cfg(test)]
 mod tests {
@@ -388,6 +441,7 @@ mod tests {
             report.members[1].is_stalled = true;
             report
         };
+        let hung = |id| Report { findings: vec![Finding::own(Condition::DiskHung)], ..member(id, 1) };
         let mut cut_off = member(2, 1);
         cut_off.members[2].is_disconnected = true;
         for (reports, has_quorum, text) in [
@@ -395,6 +449,8 @@ mod tests {
             (vec![member(1, 1), cut_off], true, "cannot survive the failure of a member"),
             (vec![stalled(1), member(2, 1), member(3, 1)], true, "between m1 and m2 carries heartbeats"),
             (vec![stalled(0), member(2, 0)], false, "log entries do not get through"),
+            (vec![member(1, 1), hung(2), member(3, 1)], true, "cannot survive the failure"),
+            (vec![member(1, 1), hung(2), hung(3)], false, "too many of its voting members need attention"),
             (vec![alarmed], true, "The NOSPACE alarm"),
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
             (vec![member(1, 1), unfit(2), member(3, 1)], true, "cannot survive the failure"),

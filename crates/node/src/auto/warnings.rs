@@ -1,6 +1,7 @@
 //! Describes the outages that members can see coming: a quota or a disk that fills, and a certificate that expires.
 
 use super::report::Report;
+use crate::conditions::{Condition, Finding};
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq, prost::Enumeration)]
 pub enum Topic {
@@ -47,6 +48,18 @@ impl Warning {
         self.topic() == Topic::Quota || self.is_store
     }
 
+    /// Returns `None` for a topic of a newer release.
+    pub fn condition(&self) -> Option<Condition> {
+        Some(match self.topic() {
+            Topic::Unknown => return None,
+            Topic::Quota => Condition::QuotaFilling,
+            Topic::Disk => Condition::DiskFilling,
+            Topic::Restore => Condition::RestoreSpace,
+            Topic::PeerCertificate | Topic::ClientCertificate if self.has_expired() => Condition::CertificateExpired,
+            Topic::PeerCertificate | Topic::ClientCertificate => Condition::CertificateExpiring,
+        })
+    }
+
     fn describe(&self, name: &str) -> Option<String> {
         let Warning { flag, used_percent, history_percent, .. } = self;
         let left = self.seconds_left.map(|seconds| approximately(seconds.unsigned_abs()));
@@ -77,10 +90,7 @@ impl Warning {
                 "At the recent rate, the disk of {name} will be full in {left}. Most of the growth is not in its keys, so \
                  look for other files that grow on that disk, or enlarge it."
             ),
-            (Topic::Restore, _) => format!(
-                "The disk of {name} is too small to restore the store and keep accepting writes, because a restore \
-                 writes it uncompressed. Enlarge the disk."
-            ),
+            (Topic::Restore, _) => Finding::about(Condition::RestoreSpace, name, 0).text,
             (Topic::Disk, None) => format!("The disk of {name} is nearly full. Free some space, or enlarge it."),
             (Topic::PeerCertificate | Topic::ClientCertificate, Some(left)) if self.has_expired() => format!(
                 "A certificate in the {flag} of {name} expired {left} ago, so new connections that need it fail. \
@@ -97,7 +107,7 @@ impl Warning {
 
 /// Describes the warnings in these reports, each with whether the keys are its cause. The members have the same keys,
 /// so only the most urgent quota is included.
-pub(super) fn describe(reports: &[&Report]) -> Vec<(String, bool)> {
+pub(super) fn describe(reports: &[&Report]) -> Vec<(Finding, bool)> {
     let all = reports.iter().flat_map(|report| report.warnings.iter().map(move |warning| (*report, warning)));
     let (quotas, others): (Vec<_>, Vec<_>) = all.partition(|(_, warning)| warning.topic() == Topic::Quota);
     let urgency = |(_, it): &(&Report, &Warning)| (it.seconds_left.unwrap_or(i64::MAX), u32::MAX - it.used_percent);
@@ -105,7 +115,8 @@ pub(super) fn describe(reports: &[&Report]) -> Vec<(String, bool)> {
     let yields = reports.iter().any(|report| report.compacts_when_full);
     let quotas = quotas.into_iter().filter(|(_, warning)| !(yields && warning.is_history));
     let chosen = others.into_iter().chain(quotas.min_by_key(urgency));
-    chosen.filter_map(|(report, warning)| Some((warning.describe(&report.label())?, warning.is_of_keys()))).collect()
+    let finding = |report: &Report, it: &Warning| Some(Finding::new(it.condition()?, it.describe(&report.label())?));
+    chosen.filter_map(|(report, warning)| Some((finding(report, warning)?, warning.is_of_keys()))).collect()
 }
 
 fn approximately(seconds: u64) -> String {

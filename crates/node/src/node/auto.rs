@@ -10,14 +10,12 @@ use cetera_rng::member_id::is_replica_id;
 use super::{Mode, Node};
 use crate::auto::admission::{Action, Admission, REPLICA_UNSUPPORTED};
 use crate::auto::{CompressionReport, JoinReply, Listed, Phase, Policy, Report};
+use crate::conditions::{Condition, Conditions, Finding};
 use crate::event::{Effects, Reply, Ticket};
 use crate::format::allows_compression;
 use crate::history::History;
 use crate::nospace::db_bytes;
 use crate::standing::{Cause, Evidence, Standing};
-
-/// The quota counts as used up if a put of this size would be rejected.
-const SMALL_PUT_BYTES: u64 = 512;
 
 impl Node {
     /// Describes this member to the others.
@@ -54,7 +52,6 @@ impl Node {
             origin,
             history_id,
             branch,
-            problem: self.problem(),
             members,
             removed: self.state.membership().removed().iter().copied().collect(),
             leader: if self.confirmations.is_behind(self.now_ms) || self.standing == Standing::Reverted {
@@ -76,55 +73,18 @@ impl Node {
             is_lost: self.disks.loss.is_some(),
             knows_replicas: true,
             compression: Some(CompressionReport::of(&self.format.compression, allows_compression(&self.state))),
+            db_bytes: Some(db_bytes(&self.state)),
+            quota_bytes: self.config.quota_bytes,
             ..Report::default()
         };
+        if let Some(stop) = self.stop() {
+            report.add(Finding::new(Condition::Outdated, format!("{} {}", stop.explanation, stop.remedy())));
+        }
+        for condition in Conditions::of(&self.published, self.now_ms).iter().filter(|it| *it != Condition::Outdated) {
+            report.add(Finding::own(condition));
+        }
         self.config.joins.describe(&mut report);
         report
-    }
-
-    fn problem(&self) -> String {
-        if let Some(stop) = self.stop() {
-            return format!("{} {}", stop.explanation, stop.remedy());
-        }
-        let is_fenced = self.health.is_fenced();
-        let is_corrupt = self.health.has_hit_corruption() || self.state.store().log().is_corrupt();
-        let is_over_quota = self.config.quota_bytes.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it);
-        let problems = [
-            (
-                self.disks.loss.is_some(),
-                "Its data directory was deleted, moved or replaced, so it rejects writes. Unless other members have \
-                 the data, run `etcdctl snapshot save` against it before you stop it.",
-            ),
-            (
-                self.disks.awaits_space,
-                "Its disk is full, so it has stopped writing. Free some space; it then restarts itself.",
-            ),
-            (self.mode == Mode::Failed, "Its write-ahead log has failed. Check its disk, and restart it."),
-            (
-                self.standing == Standing::Reverted,
-                "Its data is an old copy. It replaces itself if the other members have a quorum.",
-            ),
-            (is_fenced && self.state.is_migrating(), "Its data differs from the other members'. See its log."),
-            (is_fenced, "Its data is corrupt or has diverged. The leader repairs it with a snapshot."),
-            (is_corrupt, "Some of its data is corrupt. See its log, and follow the recovery guide."),
-            (self.peers.status().isolated, "Its data is from a different cluster history. Follow the recovery guide."),
-            (self.health.is_disputed(), "Its data differs from another member's. See its log."),
-            (
-                !self.health.memberships.disagreeing().is_empty(),
-                "It disagrees with another member about the membership. Follow the recovery guide.",
-            ),
-            (
-                self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),
-                "Its disk is nearly full, so it rejects writes. Free some space, or enlarge the volume.",
-            ),
-            (
-                is_over_quota && self.state.alarms().is_empty(),
-                "Its quota is used up, so it rejects writes. Delete keys and compact, or raise --quota-backend-bytes.",
-            ),
-            (self.disks.is_stalled, "Its disk hangs or is very slow, so it does not help a quorum. Check the disk."),
-            (self.disks.is_slow(), "Its disk is slow. The cluster runs at the speed of its fastest majority."),
-        ];
-        problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem)).unwrap_or_default().to_owned()
     }
 
     fn has_quorum(&self) -> bool {

@@ -2,21 +2,28 @@
 
 use std::sync::Arc;
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_raft::Group;
 use cetera_state::State;
 use cetera_storage::compression::Compression;
 
 use super::{Mode, Node, NodeConfig, fatal, was_removed};
+use crate::conditions::Facts;
 use crate::event::{Effects, EventBatch, Fatal};
 use crate::freshness::Freshness;
 use crate::history::HistoryStatus;
 use crate::nospace::db_bytes;
 use crate::published::{MemberProgress, Published, SlowDisk};
+use crate::standing::Standing;
+
+/// The quota counts as used up if a put of this size would be rejected.
+const SMALL_PUT_BYTES: u64 = 512;
 
 impl Node {
     /// Replaces the published state if anything changed, and hands the changes to the watch hubs.
     pub(super) fn publish(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        if !self.dirty {
+        let facts = self.facts();
+        if !self.dirty && facts == self.published.facts {
             return Ok(());
         }
         self.dirty = false;
@@ -45,6 +52,7 @@ impl Node {
             directory_loss: self.disks.loss,
             disk_stalled: self.disks.is_stalled,
             retained_log_bytes: if self.health.is_fenced() { 0 } else { self.retention.held_bytes },
+            facts,
             ..published
         });
         effects.publish = Some(self.published.clone());
@@ -59,6 +67,18 @@ impl Node {
             effects.events = Some(Arc::new(EventBatch { events, revision, applied_index }));
         }
         Ok(())
+    }
+
+    fn facts(&self) -> Facts {
+        Facts {
+            is_reverted: self.standing == Standing::Reverted,
+            is_corrupt: self.health.has_hit_corruption() || self.state.store().log().is_corrupt(),
+            is_quota_full: self.config.quota_bytes.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it),
+            is_disk_full: self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),
+            is_disk_slow: self.disks.is_slow(),
+            is_disk_hung: u64::from(self.disks.own().latency_ms) >= self.config.request_timeout_ms(),
+            ..Facts::default()
+        }
     }
 }
 
@@ -130,6 +150,7 @@ pub(super) fn published_state(
         awaits_space: false,
         directory_loss: None,
         disk_stalled: false,
+        facts: Facts::default(),
         retained_log_bytes: 0,
         db_bytes: db_bytes(state),
         view,

@@ -5,7 +5,9 @@
 use std::time::{Duration, Instant};
 
 use cetera_config::Config;
+use cetera_net::clock;
 use cetera_node::Published;
+use cetera_node::conditions::{Condition, Conditions};
 
 /// Leaves time for the member to attribute the failure to a full disk or a new mount, from which it recovers by itself.
 const DIAGNOSIS_DELAY: Duration = Duration::from_secs(1);
@@ -32,10 +34,11 @@ impl Outage {
 
     /// Returns the cause of a lasting outage, once.
     pub(super) fn check(&mut self, published: &Published, now: Instant) -> Option<String> {
-        let found = if published.directory_loss.is_some() {
+        let conditions = Conditions::of(published, clock::now_ms());
+        let found = if conditions.contains(Condition::DirectoryLost) {
             Some((DIRECTORY_LOST, self.replacement_delay.filter(|_| !published.is_alone).unwrap_or(DIAGNOSIS_DELAY)))
         } else {
-            published.needs_restart().then_some((LOG_FAILED, DIAGNOSIS_DELAY))
+            conditions.any(|row| row.needs_restart).then_some((LOG_FAILED, DIAGNOSIS_DELAY))
         };
         self.since = found.map(|_| self.since.unwrap_or(now));
         let ((cause, delay), since) = found.zip(self.since)?;

@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use cetera_net::clock;
-use cetera_node::Published;
-use cetera_proto::etcdserverpb::{AlarmType, RangeRequest};
+use cetera_node::conditions::{Conditions, FAULT_TOLERANCE, WRITE_AHEAD_LOG};
+use cetera_proto::etcdserverpb::RangeRequest;
 use cetera_proto::services::MethodId;
 use cetera_services::transport::CallMetadata;
 use http::StatusCode;
@@ -21,17 +19,8 @@ use crate::overview::Overview;
 
 /// Added to the Range timeout, so that the node's more specific timeout error arrives first.
 const GRACE_MS: u64 = 500;
-/// Only a restart clears this failure.
-const LOG_FAILED: &str = "WRITE-AHEAD LOG FAILED";
-/// A restart could lose the last copy of the data, so this does not fail `/livez`.
-const DIRECTORY_LOST: &str = "DATA DIRECTORY LOST";
-/// Reported by a member that has no quorum within its history.
-const HISTORY_CONFLICT: &str = "CLUSTER HISTORY CONFLICT";
 const LIVE: &[&str] = &["serializable_read"];
 const READY: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
-/// Fails if this member could not help a quorum after another stops. It is listed only then, so that other output
-/// matches etcd's.
-const FAULT_TOLERANCE: &str = "fault_tolerance";
 
 /// A parsed health request.
 pub(super) enum Check {
@@ -76,7 +65,7 @@ impl Check {
         overview: &Overview,
         timeout_ms: u64,
     ) -> Page {
-        let checker = Checker { frontend, published, timeout_ms: timeout_ms + GRACE_MS };
+        let checker = Checker { frontend, published, overview, timeout_ms: timeout_ms + GRACE_MS };
         match self {
             Check::Health { serializable, exclude } => {
                 let reason = checker.unhealthy(serializable, &exclude).await.err();
@@ -86,19 +75,8 @@ impl Check {
             }
             Check::Probe { page, checks, verbose, single, awaits_peers } => {
                 let result = checker.probe(page, &checks, verbose, single).await;
-                let state = published();
-                let reason = match result.status.is_success() && awaits_peers && !state.is_learner {
-                    false => None,
-                    true if state.disk_stalled => {
-                        Some("this member's disk hangs, is full or is much slower than another's")
-                    }
-                    true if !overview.is_settled() => Some("this member has not yet connected to enough voters"),
-                    true if overview.is_cut_off.load(Ordering::Relaxed) => {
-                        Some("this member has lost its connection to a running voter")
-                    }
-                    true => None,
-                };
-                if let Some(reason) = reason {
+                let applies = result.status.is_success() && awaits_peers && !published().is_learner;
+                if let Some(reason) = checker.conditions().failure_of(FAULT_TOLERANCE).filter(|_| applies) {
                     return Page::probe(
                         StatusCode::SERVICE_UNAVAILABLE,
                         format!("[-]{FAULT_TOLERANCE} failed: {reason}; run `cetera status`\n"),
@@ -113,11 +91,8 @@ impl Check {
 struct Checker<'a> {
     frontend: &'a Rc<Frontend>,
     published: &'a Source,
+    overview: &'a Overview,
     timeout_ms: u64,
-}
-
-fn log_failure(published: &Published) -> &'static str {
-    if published.directory_loss.is_some() { DIRECTORY_LOST } else { LOG_FAILED }
 }
 
 /// Formats the response to `/health`, given the reason if the member is unhealthy.
@@ -132,30 +107,15 @@ pub(crate) fn health_response(reason: Option<&str>) -> (StatusCode, String) {
 }
 
 impl Checker<'_> {
-    /// Checks alarms, the leader, staleness and then one Range (H-1). The error is the reported reason.
+    fn conditions(&self) -> Conditions {
+        self.overview.conditions(&(self.published)())
+    }
+
+    /// Checks the conditions and then one Range (H-1). The error is the reported reason.
     async fn unhealthy(&self, serializable: bool, exclude: &BTreeSet<String>) -> Result<(), String> {
-        let published = (self.published)();
-        if published.log_failed {
-            return Err(log_failure(&published).to_string());
-        }
-        if published.history.isolated {
-            return Err(HISTORY_CONFLICT.to_string());
-        }
-        for alarm in published.alarms.iter() {
-            let kind = AlarmType::try_from(alarm.alarm).map_or("", |kind| kind.as_str_name());
-            if !exclude.contains(kind) {
-                return Err(match AlarmType::try_from(alarm.alarm) {
-                    Ok(AlarmType::Nospace) => "ALARM NOSPACE".to_string(),
-                    Ok(AlarmType::Corrupt) => "ALARM CORRUPT".to_string(),
-                    _ => "ALARM UNKNOWN".to_string(),
-                });
-            }
-        }
-        if !serializable && published.leader == 0 {
-            return Err("RAFT NO LEADER".to_string());
-        }
-        if !serializable && let Some(stale) = published.staleness(clock::now_ms()) {
-            return Err(format!("STALE MEMBER:{stale}"));
+        let is_given = |query: &str| query.strip_prefix("exclude=").map_or(serializable, |name| exclude.contains(name));
+        if let Some(reason) = self.conditions().first(|row| row.health.filter(|_| !row.waiver.is_some_and(is_given))) {
+            return Err(reason.to_owned());
         }
         self.range(serializable).await.map_err(|error| format!("RANGE ERROR:{error}"))
     }
@@ -173,11 +133,11 @@ impl Checker<'_> {
     async fn probe(&self, page: &'static str, checks: &[&'static str], verbose: bool, single: bool) -> Page {
         let mut lines = String::new();
         let mut failed = false;
-        // Not a listed check, so that a healthy member's output matches etcd's.
-        let published = (self.published)();
-        if published.needs_restart() || published.log_failed && page != "livez" {
+        let conditions = self.conditions();
+        let applies = page != "livez" || conditions.any(|row| row.needs_restart);
+        if let Some(reason) = conditions.failure_of(WRITE_AHEAD_LOG).filter(|_| applies) {
             failed = true;
-            let _ = writeln!(lines, "[-]write_ahead_log failed: {}", log_failure(&published));
+            let _ = writeln!(lines, "[-]{WRITE_AHEAD_LOG} failed: {reason}");
         }
         for name in checks {
             let outcome = self.check(page, name).await;
@@ -200,22 +160,12 @@ impl Checker<'_> {
     }
 
     async fn check(&self, page: &str, name: &str) -> Result<(), String> {
-        let published = (self.published)();
-        match name {
-            // Restarting an isolated member does not help.
-            _ if published.history.isolated && page == "livez" => Ok(()),
-            "serializable_read" | "linearizable_read" if published.history.isolated => {
-                Err(HISTORY_CONFLICT.to_string())
-            }
-            "serializable_read" => self.range(true).await,
-            "linearizable_read" => match published.staleness(clock::now_ms()) {
-                Some(stale) => Err(stale.to_string()),
-                None => self.range(false).await,
-            },
-            "non_learner" if published.is_restricted() => Err("not supported for learner".to_string()),
-            "data_corruption" if published.alarms.iter().any(|alarm| alarm.alarm == AlarmType::Corrupt as i32) => {
-                Err("alarm activated: CORRUPT".to_string())
-            }
+        match (self.conditions().failure_of(name), name) {
+            // A restart does not help a member that withholds its keys.
+            (Some(_), _) if page == "livez" => Ok(()),
+            (Some(reason), _) => Err(reason.to_owned()),
+            (None, "serializable_read") => self.range(true).await,
+            (None, "linearizable_read") => self.range(false).await,
             _ => Ok(()),
         }
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use cetera_config::Config;
 use cetera_log as log;
 use cetera_node::auto::{Listed, Report};
+use cetera_node::conditions::Condition;
 use cetera_node::event::{Change, Event, Reply};
 use cetera_proto::raftpb::{ConfChange, ConfChangeType};
 use cetera_proto::services::MethodId;
@@ -16,7 +17,7 @@ use super::plan::{self, StatefulSet, Step};
 use super::trust::{self, Trust};
 use super::{Pod, report};
 use crate::bootstrap::PasswordWatch;
-use crate::overview;
+use crate::conditions;
 use crate::proposer::Proposer;
 use crate::requests::audit::Line;
 
@@ -37,13 +38,6 @@ const RESTART: Duration = Duration::from_secs(90);
 const LEADERLESS: Duration = Duration::from_secs(15);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-const UNRECORDED: &str = "It cannot record in the release's ConfigMap that the cluster exists, so members that all lose \
-    their volumes would start empty. Its log names the cause.";
-const OTHER_PASSWORD: &str = "Root's password is not the one in its Secret. Run `etcdctl --user root:OLD_PASSWORD \
-    user passwd root`, or correct the Secret.";
-const UPDATE_DELAYED: &str = "It is holding back the rollout of any update to the StatefulSet until every member is up. If a \
-    member needs an update to recover, see \"Upgrade and roll back\" in the manual's page on Kubernetes.";
-
 pub(super) struct Control {
     pod: Arc<Pod>,
     api: Api,
@@ -60,7 +54,7 @@ pub(super) struct Control {
     down: (Vec<usize>, Instant),
     is_holding: bool,
     led_at: Instant,
-    problem: Option<&'static str>,
+    problem: Option<Condition>,
 }
 
 impl Control {
@@ -108,7 +102,9 @@ impl Control {
                     has_other_password = self.password.check(&self.config, &member);
                 }
             }
-            overview::set_pod_problem(self.problem.or(has_other_password.then_some(OTHER_PASSWORD)));
+            conditions::set_of_pod(
+                self.problem.into_iter().chain(has_other_password.then_some(Condition::PasswordDiffers)).collect(),
+            );
             if let Some(error) = result.err().filter(|error| !error.is_conflict() && Instant::now() >= warn_at) {
                 warn_at = Instant::now() + WARNING_INTERVAL;
                 log::warning!(
@@ -178,7 +174,7 @@ impl Control {
             let patch = json!({"data": {BOOTSTRAP: "false", VOTERS: voters.to_string()}});
             let patched = self.api.patch(Kind::ConfigMap, &self.pod.names.config_map(), &patch);
             if patched.is_err() && self.recorded.is_none() && self.config.flags.bool("initial-cluster-bootstrap") {
-                self.problem = Some(UNRECORDED);
+                self.problem = Some(Condition::ClusterUnrecorded);
             }
             self.recorded = patched.map(|_| Some(voters))?;
         }
@@ -210,7 +206,7 @@ impl Control {
             return Ok(());
         }
         self.is_holding = partition.is_some() && (set.is_updating() || since.elapsed() < RESTART);
-        self.problem = self.problem.or((partition.is_some() && set.is_updating()).then_some(UPDATE_DELAYED));
+        self.problem = self.problem.or((partition.is_some() && set.is_updating()).then_some(Condition::RolloutHeld));
         self.hold(set, partition)
     }
 

@@ -4,6 +4,8 @@ use std::sync::{Mutex, PoisonError};
 
 use cetera_archive::records::{Head, Mark};
 use cetera_archive::status::{FailureCause, Status};
+use cetera_node::auto::Report;
+use cetera_node::conditions::{Condition, Finding};
 
 use super::{family, metric};
 
@@ -36,21 +38,17 @@ pub(super) fn flags() -> (bool, bool) {
     (status.is_some(), status.as_ref().is_some_and(|(_, auto_restore)| auto_restore.is_some()))
 }
 
-/// Describes what is wrong with the backup, for `cetera status`.
-pub(super) fn problem() -> Option<&'static str> {
-    let (status, auto_restore) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
-    let problems = [
-        (status.failure.is_some(), "Its backup is failing, and it keeps retrying. Its log names the cause."),
-        (
-            status.head.is_some_and(|head| head.guest),
-            "Another cluster owns its backup archive, so a restore without --timeline returns that cluster's data. Even \
-             if that cluster is gone, give this one a new --backup-url.",
-        ),
-    ];
-    problems
-        .into_iter()
-        .find_map(|(applies, problem)| applies.then_some(problem))
-        .or(auto_restore.and_then(|it| it.obstacle))
+/// Adds the backup's position and conditions to a report.
+pub(super) fn describe(report: &mut Report) {
+    let Some((status, auto_restore)) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
+    report.archived_revision = status.head.as_ref().map(|head| head.mark.revision);
+    if status.failure.is_some() {
+        report.add(Finding::own(Condition::BackupFailing));
+    } else if status.head.is_some_and(|head| head.guest) {
+        report.add(Finding::own(Condition::BackupForeign));
+    } else if let Some(obstacle) = auto_restore.and_then(|it| it.obstacle) {
+        report.add(Finding::new(Condition::AutoRestoreBlocked, obstacle.to_owned()));
+    }
 }
 
 pub(super) fn render(out: &mut String) {

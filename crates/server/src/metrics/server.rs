@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use cetera_config::{GIT_SHA, VERSION};
 use cetera_net::clock;
+use cetera_node::conditions::Conditions;
 use cetera_node::published::Published;
 
 use super::{Metrics, escape, family, labelled, member_name, metric};
@@ -43,7 +44,7 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
         (
             "cetera_server_stale",
             "Whether this member has no leader, or cannot keep up with it or reach it. 1 if so, 0 otherwise.",
-            u64::from(published.staleness(clock::now_ms()).is_some()),
+            u64::from(Conditions::of(published, clock::now_ms()).any(|row| row.is_stale)),
         ),
         (
             "cetera_server_foreign_members",

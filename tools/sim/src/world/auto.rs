@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use cetera_archive::restore::{Archive, create_member};
 use cetera_node::auto::{JoinReply, Outcome, Silence, Step, Survey, Verdict, review};
+use cetera_node::conditions::Conditions;
 use cetera_node::event::{Event, Ticket};
 use cetera_node::recovery::Start;
 use cetera_services::transport::INTERNAL_FRONTEND;
@@ -97,7 +98,8 @@ impl World {
         let own = &mut self.hosts[host];
         let state = own.node().filter(|_| u64::from(own.starts()) == start)?.published();
         self.core.auto_after(DIAL_US, (host, start), AutoEvent::Dial);
-        let (has_leader, now_ms) = (state.leader != 0 && !own.is_stale(&self.core), own.now_ms(&self.core));
+        let (has_leader, now_ms) =
+            (own.conditions(&self.core).is_some_and(Conditions::is_current), own.now_ms(&self.core));
         let shell = own.shell()?;
         shell.removal.observe(
             has_leader,

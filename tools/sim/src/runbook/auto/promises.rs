@@ -8,7 +8,6 @@ use cetera_node::limits;
 use cetera_storage::vfs::Vfs as _;
 
 use crate::host::DATA_DIR;
-use crate::runbook::members::published;
 use crate::runbook::{Runbook, Step};
 use crate::scenario::{ScriptError, put};
 use crate::world::nemesis::UNBOUNDED;
@@ -18,7 +17,8 @@ use crate::world::operator::peer_urls;
 const DETECTION_US: u64 = limits::DISK_PROBE_MS * 1_000 + 5_000_000;
 
 impl Runbook {
-    /// Fills or hangs any number of disks, including none. A put must succeed through every member that says "healthy".
+    /// Fills or hangs any number of disks, including none. A put must succeed through every member that says "healthy",
+    /// and no member may say "available" while half of the disks hang.
     pub(super) fn trust_status(&mut self) -> Step {
         let count = self.rng.within(0, self.size() as u64) as usize;
         let (victims, fills) = (self.some_members(count), self.rng.chance(600));
@@ -42,6 +42,15 @@ impl Runbook {
                 return Err(ScriptError(format!("status of m{machine} raises a false alarm: {status:?}")));
             }
         }
+        if !fills && 2 * victims.len() >= self.size() {
+            self.script.wait_us(limits::request_timeout_ms(self.script.world.core.options.election_ms) * 1_000);
+            for machine in self.cluster.machines.clone() {
+                let (own, survey) = self.survey(machine)?;
+                if Status::of(&own, &survey).has_quorum {
+                    return Err(ScriptError(format!("m{machine} says available, but no write can commit")));
+                }
+            }
+        }
         for &machine in victims.iter().filter(|_| fills) {
             self.host(machine).disk.set_capacity(UNBOUNDED);
             self.host(machine).end_disk_fault();
@@ -58,7 +67,8 @@ impl Runbook {
         machines.iter().filter(|_| hung.is_empty()).for_each(|machine| self.script.slow_disk(*machine, 200_000));
         self.script.wait_us(DETECTION_US);
         let is_ready = |&machine: &usize| {
-            published(&self.script, machine).is_some_and(|it| !it.disk_stalled && !self.script.is_stale(machine))
+            let world = &self.script.world;
+            world.hosts[machine].conditions(&world.core).is_some_and(|it| !it.any(|row| row.readyz.is_some()))
         };
         if machines.iter().all(is_ready) {
             self.note("all-ready", &hung);

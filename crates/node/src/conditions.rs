@@ -1,0 +1,258 @@
+//! Decides a member's health. [`Conditions::of`] derives its conditions from the facts, and the [table](Condition::row)
+//! says what each condition does to every signal. [`crate::auto::Status`] combines the members' into the cluster's.
+//!
+//! Invariant: no other code decides whether a member is healthy, ready or reliable. It asks [`Conditions`] instead.
+
+#[cfg(test)]
+mod manual;
+mod table;
+
+use cetera_proto::etcdserverpb::AlarmType;
+
+pub use self::table::Condition;
+use crate::Published;
+use crate::freshness::Stale;
+
+#[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd, prost::Enumeration)]
+#[non_exhaustive]
+pub enum Severity {
+    Notice = 0,
+    Warning = 1,
+    Critical = 2,
+}
+
+impl Severity {
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Notice => "notice",
+            Severity::Warning => "warning",
+            Severity::Critical => "critical",
+        }
+    }
+}
+
+/// Who finds a condition, and how `cetera status` shows it.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Scope {
+    /// The member finds it, and the status repeats its words.
+    Member,
+    /// The member finds it, but the status can describe the situation better from all members' reports.
+    Summarized,
+    /// Only the reports of several members reveal it.
+    Cluster,
+}
+
+/// What a condition means, and its effect on each signal.
+#[derive(Copy, Clone, Debug)]
+#[non_exhaustive]
+pub struct Row {
+    pub severity: Severity,
+    pub scope: Scope,
+    /// In these two, `NAME` and `MEMBER_ID` stand for the member concerned, and `PAIR` for two members.
+    pub message: &'static str,
+    pub remedy: &'static str,
+    /// Why the signals differ, if that is not obvious.
+    pub rationale: &'static str,
+    /// The cluster is not healthy, and `cetera status` exits with 1.
+    pub degrades: bool,
+    /// `/livez` and the watchdog fail.
+    pub needs_restart: bool,
+    /// The check of `/readyz` that fails, and its reason.
+    pub readyz: Option<(&'static str, &'static str)>,
+    /// The reason with which `/health` fails. `endpoint health` fails too.
+    pub health: Option<&'static str>,
+    /// The query parameter that makes `/health` ignore the condition.
+    pub waiver: Option<&'static str>,
+    /// gRPC health reports `NOT_SERVING`.
+    pub is_not_serving: bool,
+    /// The entry in the errors of `Status`, which lists alarms separately.
+    pub error: Option<&'static str>,
+    /// The status line for systemd.
+    pub supervisor: Option<&'static str>,
+    /// Requests for keys are rejected.
+    pub withholds_keys: bool,
+    /// Requests that require a leader are rejected.
+    pub is_stale: bool,
+    /// No action may make the quorum depend on this member.
+    pub is_unreliable: bool,
+    /// The member acknowledges no write in time, so it does not count toward an available cluster.
+    pub is_silent: bool,
+}
+
+impl Row {
+    /// Returns the message and the remedy.
+    pub fn text(&self) -> String {
+        format!("{} {}", self.message, self.remedy).trim_end().to_owned()
+    }
+}
+
+/// The check of `/readyz` that applies only to voters. It is listed only if it fails, so other output matches etcd's.
+pub const FAULT_TOLERANCE: &str = "fault_tolerance";
+/// A check of `/readyz` and `/livez` that cannot be excluded, and is listed only if it fails.
+pub const WRITE_AHEAD_LOG: &str = "write_ahead_log";
+
+/// The facts about a member that only its conditions need.
+#[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Facts {
+    pub is_reverted: bool,
+    pub is_corrupt: bool,
+    pub is_quota_full: bool,
+    pub is_disk_full: bool,
+    pub is_disk_slow: bool,
+    /// A sync takes longer than a request may.
+    pub is_disk_hung: bool,
+    /// It leads, and lacks the flags with which another voter would back up or compact.
+    pub drops_backup: bool,
+    pub drops_compaction: bool,
+}
+
+/// A set of conditions. It iterates in the order of the table, so that a cause precedes its consequences.
+#[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
+pub struct Conditions(u128);
+
+impl Conditions {
+    /// Returns a member's conditions at `now_ms` on the node's clock. The shell adds those that need I/O to observe.
+    pub fn of(member: &Published, now_ms: u64) -> Conditions {
+        use Condition as C;
+        let (facts, staleness) = (member.facts, member.staleness(now_ms));
+        // Only the first condition of each group applies, because its remedy replaces those of the others.
+        let groups: [&[(bool, Condition)]; _] = [
+            &[
+                (member.directory_loss.is_some(), C::DirectoryLost),
+                (member.awaits_space, C::LogFull),
+                (member.log_failed, C::LogFailed),
+                (facts.is_disk_full && member.disk_stalled, C::DiskFullAlone),
+                (facts.is_disk_full, C::DiskFull),
+                (member.disk_stalled, C::DiskStalled),
+                (facts.is_disk_slow && !facts.is_disk_hung, C::DiskSlow),
+            ],
+            &[(facts.is_disk_hung && !member.log_failed, C::DiskHung)],
+            &[(member.history.stop.is_some(), C::Outdated), (member.history.isolated, C::Isolated)],
+            &[(facts.is_reverted, C::Reverted)],
+            &[
+                (member.fenced && member.migrating, C::FencedMigrating),
+                (member.fenced, C::Fenced),
+                (facts.is_corrupt, C::Corrupt),
+                (member.disputed, C::Disputed),
+            ],
+            &[(!member.disagreeing.is_empty(), C::MembershipDisputed)],
+            &[(member.removed, C::Removed)],
+            &[(member.is_restricted(), C::Learner)],
+            &[(staleness == Some(Stale::NoLeader), C::NoLeader), (member.leader == 0, C::Electing)],
+            &[(staleness == Some(Stale::Behind), C::Stale)],
+            &[(facts.is_quota_full && member.alarms.is_empty(), C::QuotaFull)],
+            &[(facts.drops_backup, C::BackupStopped)],
+            &[(facts.drops_compaction, C::CompactionStopped)],
+        ];
+        let found = groups.into_iter().filter_map(|group| group.iter().find(|(holds, _)| *holds)).map(|(_, it)| *it);
+        Conditions::default().with(found).with(member.alarms.iter().map(|alarm| Condition::of_alarm(alarm.alarm)))
+    }
+
+    #[must_use]
+    pub fn with(self, more: impl IntoIterator<Item = Condition>) -> Conditions {
+        Conditions(more.into_iter().fold(self.0, |bits, condition| bits | 1 << condition as u8))
+    }
+
+    pub fn contains(self, condition: Condition) -> bool {
+        self.0 >> condition as u8 & 1 == 1
+    }
+
+    pub fn iter(self) -> impl Iterator<Item = Condition> {
+        let mut bits = self.0;
+        std::iter::from_fn(move || {
+            let first = Condition::ALL.get(bits.trailing_zeros() as usize)?;
+            bits &= bits - 1;
+            Some(*first)
+        })
+    }
+
+    /// Returns whether any condition has an effect.
+    pub fn any(self, effect: impl Fn(&Row) -> bool) -> bool {
+        self.iter().any(|condition| effect(condition.row()))
+    }
+
+    /// Returns an effect of the first condition that has it.
+    pub fn first<T>(self, effect: impl Fn(&Row) -> Option<T>) -> Option<T> {
+        self.iter().find_map(|condition| effect(condition.row()))
+    }
+
+    /// Returns whether the member has a leader and keeps up with it.
+    pub fn is_current(self) -> bool {
+        !self.contains(Condition::Electing) && !self.any(|row| row.is_stale)
+    }
+
+    /// Returns why a check of `/readyz` fails, if it does.
+    pub fn failure_of(self, check: &str) -> Option<&'static str> {
+        self.first(|row| {
+            let (own, reason) = row.readyz?;
+            // A member that serves no keys fails both reads.
+            (own == check || row.withholds_keys && check.ends_with("_read")).then_some(reason)
+        })
+    }
+}
+
+impl Condition {
+    /// Returns `None` for a code of a newer release.
+    pub fn of_code(code: &str) -> Option<Condition> {
+        Condition::ALL.iter().copied().find(|condition| condition.code() == code)
+    }
+
+    /// Returns the conditions that the errors of a `Status` response stand for.
+    pub fn of_errors(errors: &[String]) -> Conditions {
+        // Conditions that share an error are listed from the more severe to the less, and only the latter is certain.
+        let find = |error: &String| Condition::ALL.iter().copied().rfind(|it| it.row().error == Some(error));
+        Conditions::default().with(errors.iter().filter_map(find))
+    }
+
+    pub(crate) fn of_alarm(alarm: i32) -> Condition {
+        match AlarmType::try_from(alarm) {
+            Ok(AlarmType::Nospace) => Condition::NoSpaceAlarm,
+            Ok(AlarmType::Corrupt) => Condition::CorruptAlarm,
+            _ => Condition::UnknownAlarm,
+        }
+    }
+}
+
+/// One occurrence of a condition. It describes itself, so that an older release can show a condition of a newer one.
+#[derive(Clone, Eq, PartialEq, prost::Message)]
+#[non_exhaustive]
+pub struct Finding {
+    #[prost(string, tag = "1")]
+    pub code: String,
+    #[prost(enumeration = "Severity", tag = "2")]
+    pub severity: i32,
+    /// See [`Row::degrades`].
+    #[prost(bool, tag = "3")]
+    pub degrades: bool,
+    /// What is wrong and what to do. Any client can read it. In a report, it is empty unless the scope is the member.
+    #[prost(string, tag = "4")]
+    pub text: String,
+}
+
+impl Finding {
+    pub fn new(condition: Condition, text: String) -> Finding {
+        let row = condition.row();
+        Finding { code: condition.code().to_owned(), severity: row.severity.into(), degrades: row.degrades, text }
+    }
+
+    /// Uses the table's words, for a member's report.
+    pub fn own(condition: Condition) -> Finding {
+        let row = condition.row();
+        Finding::new(condition, if row.scope == Scope::Member { row.text() } else { String::new() })
+    }
+
+    /// Uses the table's words, for the status.
+    pub(crate) fn about(condition: Condition, name: &str, id: u64) -> Finding {
+        Finding::new(condition, condition.row().text().replace("MEMBER_ID", &format!("{id:x}")).replace("NAME", name))
+    }
+
+    pub(crate) fn between(condition: Condition, names: &[String; 2]) -> Finding {
+        Finding::new(condition, condition.row().text().replace("PAIR", &names.join(" and ")))
+    }
+
+    pub fn condition(&self) -> Option<Condition> {
+        Condition::of_code(&self.code)
+    }
+}
