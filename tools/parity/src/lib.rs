@@ -8,7 +8,8 @@
 //! term, remaining lease TTLs and disk sizes. These are validated and replaced with placeholders. Instead of sleeping,
 //! a script waits for a condition and fails at a deadline.
 //!
-//! [`script`] describes the file format, and [`session`] lists the commands.
+//! [`script`] describes the file format, and [`session`] lists the commands. Scripts send one request at a time;
+//! [`streams`] compares streams under concurrency with a running etcd.
 
 #![forbid(unsafe_code)]
 
@@ -19,6 +20,7 @@ pub mod request;
 pub mod runner;
 pub mod script;
 pub mod session;
+pub mod streams;
 pub mod transport;
 pub mod words;
 

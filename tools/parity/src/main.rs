@@ -1,13 +1,14 @@
 //! Records or checks scripts: `cetera-parity record|check --server PATH [FILES..]`.
 //!
-//! FILES defaults to all scripts in `testscripts`.
+//! FILES defaults to all scripts in `testscripts`. The `streams` command compares a server with a running etcd instead.
 
-use cetera_parity::{Launcher as _, Mode, ProcessLauncher, Verdict, collect_scripts, run_scripts};
+use cetera_parity::{Launcher as _, Mode, ProcessLauncher, Verdict, collect_scripts, run_scripts, streams};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-const USAGE: &str = "usage: cetera-parity record|check --server PATH [FILES..]";
+const USAGE: &str = "usage: cetera-parity record|check --server PATH [FILES..]
+       cetera-parity streams --server PATH --etcd DIR";
 
 fn main() -> ExitCode {
     match run() {
@@ -20,11 +21,24 @@ fn main() -> ExitCode {
     }
 }
 
+fn compare_streams(mut args: impl Iterator<Item = String>) -> Result<bool, String> {
+    let (mut server, mut etcd) = (None, None);
+    while let Some(arg) = args.next() {
+        match arg.as_str() {
+            "--server" => server = args.next().map(PathBuf::from),
+            "--etcd" => etcd = args.next().map(PathBuf::from),
+            _ => return Err(USAGE.to_owned()),
+        }
+    }
+    streams::compare(&etcd.ok_or(USAGE)?.join("etcd"), &server.ok_or(USAGE)?)
+}
+
 fn run() -> Result<bool, String> {
     let mut args = std::env::args().skip(1);
     let mode = match args.next().as_deref() {
         Some("record") => Mode::Record,
         Some("check") => Mode::Check,
+        Some("streams") => return compare_streams(args),
         _ => return Err(USAGE.to_owned()),
     };
     let (mut server, mut files) = (None, Vec::new());

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Small segments make Cetera write less at startup and rotate files in a short run. etcd ignores these variables.
-const SMALL_FILES: [(&str, &str); 2] =
+pub(crate) const SMALL_FILES: [(&str, &str); 2] =
     [("CETERA_TEST_WAL_SEGMENT_BYTES", "1048576"), ("CETERA_TEST_LOG_SEGMENT_BYTES", "1048576")];
 
 /// Starts one server process per script.

@@ -37,6 +37,7 @@ pub(super) const ALL: Tier = Tier {
         // These start servers.
         Step::new("doc-tests", Builds, || doc_tests(&GATE)).group("rust").needs(BUILD),
         Step::new("parity", Waits, || parity(&GATE)).group("rust").needs(BUILD),
+        Step::new("streams", Waits, streams).group("rust").needs(BOTH),
         Step::new("shell-tests", Alone, shell_tests).group("rust").needs(BOTH),
         Step::new("go", Alone, go).group("clients").needs(BUILD),
         Step::new("browser", Alone, || console::browser(&server(), None)).group("clients").needs(&["build", "npm"]),
@@ -114,6 +115,10 @@ fn core_tests() -> Result {
 
 fn parity(build: &Build) -> Result {
     build.run("cetera-parity", &["check", "--server", &build.binary("cetera")])
+}
+
+fn streams() -> Result {
+    GATE.run("cetera-parity", &["streams", "--server", &server(), "--etcd", &etcd()?])
 }
 
 fn go() -> Result {
