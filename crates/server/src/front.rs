@@ -47,6 +47,7 @@ use cetera_services::budget::Budget;
 use cetera_services::status::{Code, other};
 pub use cetera_services::test_frontend as memory;
 use cetera_services::transport::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
+use cetera_services::usage::LimitKind;
 
 use self::call::{Call, Calls, Sent, decoded_bytes, metadata_bytes};
 use self::ledger::{Account, AccountCharge, Ledger};
@@ -224,6 +225,9 @@ impl Frontend {
     /// Records a completed call in the metrics and request logs.
     fn handled(&self, call: &mut Call, status: &Status, now: Instant) {
         self.counters.handled(call.method, status.code);
+        if status.message == cetera_services::status::Error::RequestTooManyRequests.row().1 {
+            self.memory.rejected.note(LimitKind::Queue);
+        }
         self.executed(call, status, now);
     }
 

@@ -33,6 +33,7 @@ use crate::auto::{self, Application, Lobby};
 use crate::backup::{Backup, Seed, Target};
 use crate::bootstrap::{self, FastForward, Machine, RootPassword, Running};
 use crate::compaction;
+use crate::conditions::Files;
 use crate::front::http1::Serving;
 use crate::front::thread::{Bound, Description, Frontends};
 use crate::memory;
@@ -110,6 +111,7 @@ impl Member {
     ) -> Result<Member, String> {
         // The flag was meant for the directory of the first start.
         config.force_new_cluster &= restart != Some(Restart::Reopen);
+        let files = Files::new(&config, host.opens_logs());
         let target = Target::open(&config)?;
         let seed = Seed::read(&config)?;
         let root_password = RootPassword::read(&config)?;
@@ -189,6 +191,8 @@ impl Member {
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
         }
+        let monitor = files.monitor(member.running.handle.clone(), client_tls.iter().chain([&tls]).cloned().collect());
+        member.background.extend(monitor.map_err(|error| error.to_string())?);
         member.backup = target.map(|it| Backup::start(it, &member.config, &member.running, machine)).transpose()?;
         let monitor = memory::monitor(member.running.handle.clone(), member.config.memory_limit);
         member.background.push(monitor.map_err(|error| error.to_string())?);

@@ -85,6 +85,7 @@ fn run(node: &NodeHandle, budget: &Budget) {
             heap::settled();
         }
         budget.measured(bytes);
+        crate::conditions::sample_rejections(node);
         if warning.is_due(budget.is_full(), Instant::now()) {
             log::warning!(
                 "memory is nearly exhausted; large requests are served at a minimal rate",

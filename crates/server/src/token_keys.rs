@@ -46,6 +46,12 @@ pub(crate) fn tokens(options: &TokenOptions) -> Result<Tokens, String> {
     })
 }
 
+/// Returns the files that [`TokenKeys::load`] reads.
+pub(crate) fn files(options: &JwtOptions) -> impl Iterator<Item = &str> {
+    let public_key = options.public_key.as_deref().filter(|_| !matches!(family(options.sign_method), Family::Hmac(_)));
+    options.private_key.as_deref().into_iter().chain(public_key)
+}
+
 enum Family {
     Hmac(hmac::Algorithm),
     Rsa(&'static dyn RsaEncoding, &'static dyn VerificationAlgorithm),
@@ -75,6 +81,11 @@ fn family(method: SignMethod) -> Family {
 impl TokenKeys {
     /// Reads the key files. An error names the file and the problem.
     pub(crate) fn load(options: &JwtOptions) -> Result<Self, String> {
+        Self::load_with(options, |file| log::warning!("ignoring an empty JWT key file", "file" = file.to_string()))
+    }
+
+    /// As [`TokenKeys::load`], but passes an empty file to `ignore` instead of logging it.
+    pub(crate) fn load_with(options: &JwtOptions, ignore: fn(&Source)) -> Result<Self, String> {
         let JwtOptions { sign_method, public_key, private_key, .. } = options;
         let family = family(*sign_method);
         if let Family::Hmac(algorithm) = family {
@@ -91,7 +102,8 @@ impl TokenKeys {
         };
         let parse =
             |der: &[u8]| ParsedPublicKey::new(verification, der).map_err(|error| key_error(*sign_method, &error));
-        let (public_key, private_key) = (nonempty(public_key.as_deref())?, nonempty(private_key.as_deref())?);
+        let (public_key, private_key) =
+            (nonempty(public_key.as_deref(), ignore)?, nonempty(private_key.as_deref(), ignore)?);
         let signing_key = private_key.map(|file| signing(&family, &file, *sign_method)).transpose()?;
         let configured = public_key.map(|file| {
             let der = pki::public_key(&file).map_err(|error| error.message)?;
@@ -172,10 +184,10 @@ fn key_error(method: SignMethod, error: &KeyRejected) -> String {
 }
 
 /// Opens a key file. As in etcd, an empty file counts as an unset option.
-fn nonempty(file: Option<&str>) -> Result<Option<Source>, String> {
+fn nonempty(file: Option<&str>, ignore: fn(&Source)) -> Result<Option<Source>, String> {
     let Some(source) = file.map(Source::file) else { return Ok(None) };
     if source.read(Content::Key).map_err(|error| error.message)?.is_empty() {
-        log::warning!("ignoring an empty JWT key file", "file" = source.to_string());
+        ignore(&source);
         return Ok(None);
     }
     Ok(Some(source))

@@ -18,6 +18,7 @@ pub(crate) use self::watchers::WatcherState;
 use crate::limits;
 use crate::status::{Code, other};
 use crate::transport::Status;
+use crate::usage::{LimitKind, Rejections};
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Category {
@@ -63,6 +64,8 @@ pub struct Budget {
     /// The part of [`Category::Watchers`] that is not unsent events.
     watcher_state: AtomicUsize,
     rejections: AtomicU64,
+    /// The limits on the member's own resources that have rejected work.
+    pub rejected: Rejections,
 }
 
 /// Memory that counts toward a budget until this value is dropped.
@@ -131,6 +134,7 @@ impl Budget {
     /// Counts a rejection, and returns the retryable error for work that is rejected for lack of memory.
     pub fn exhausted(&self) -> Status {
         self.rejections.fetch_add(1, Relaxed);
+        self.rejected.note(LimitKind::Memory);
         let limit = match self.limit() {
             Some(limit) => format!("--memory-limit is {}", Size(limit)),
             None => "built-in limit; --memory-limit is not set".to_owned(),
@@ -140,10 +144,11 @@ impl Budget {
 
     /// Works like [`Budget::exhausted`] for a decoded request. The error is final if no retry could succeed.
     pub(crate) fn refusal(&self, bytes: usize) -> Status {
-        let retryable = self.exhausted();
         let Some(limit) = self.limit().filter(|limit| bytes > limit / limits::REQUESTS_DIVISOR / 2) else {
-            return retryable;
+            return self.exhausted();
         };
+        // An oversized request is its client's error, and not a condition of the member.
+        self.rejections.fetch_add(1, Relaxed);
         let remedy = "split it, or raise the limit";
         let text =
             format!("etcdserver: this request needs too much memory (--memory-limit is {}); {remedy}", Size(limit));
@@ -248,6 +253,9 @@ mod tests {
         let status = budget.exhausted();
         assert!(status.code == 14 && status.message.contains("--memory-limit is 512MiB"), "{status:?}");
         assert_eq!(budget.rejections(), 1);
+        assert!(budget.rejected.take().eq([LimitKind::Memory]));
+        budget.refusal(129 * MIB);
+        assert_eq!(budget.rejected.take().next(), None);
         assert_eq!([128 * MIB, 129 * MIB].map(|bytes| budget.refusal(bytes).code), [14, 8]);
     }
 }

@@ -10,6 +10,7 @@ mod meter;
 mod prefixes;
 mod rates;
 mod recent;
+mod rejections;
 mod report;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ use cetera_state::usage_limits::id_of;
 pub(crate) use self::meter::{Access, Meter};
 use self::rates::Rates;
 use self::recent::Recent;
+pub use self::rejections::{LimitKind, Rejections};
 pub use self::report::merge;
 pub(crate) use self::report::normalized;
 use self::watches::Watches;
@@ -37,6 +39,8 @@ pub struct Usage {
     recent: Mutex<Recent>,
     watches: Mutex<Watches>,
     rates: Mutex<Rates>,
+    /// The limits of `cetera limit` that have rejected requests.
+    pub rejected: Rejections,
 }
 
 /// The quantity that a limit bounds.
@@ -78,6 +82,13 @@ impl Usage {
     /// Counts a rejection, and returns its error.
     pub(crate) fn reject(&self, published: &Published, limit: &Limit, resource: Resource) -> Status {
         lock(&self.rates).count_rejection(&published.usage_limits, limit);
+        self.rejected.note(match resource {
+            Resource::Bytes => LimitKind::Bytes,
+            Resource::Keys => LimitKind::Keys,
+            Resource::Writes => LimitKind::Writes,
+            Resource::Reads => LimitKind::Reads,
+            Resource::Watches => LimitKind::Watches,
+        });
         let subject = match limit.prefix.is_empty() {
             true => format!("client {}", quote(limit.client.as_bytes())),
             false => format!("prefix {}", printable(&limit.prefix)),

@@ -1,6 +1,9 @@
 //! Holds the TLS flags of one port.
 
+use std::path::PathBuf;
+
 use crate::Generated;
+use crate::suites::Protocols;
 
 /// The port that the flags configure. Flag names and some behavior differ between ports.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
@@ -54,8 +57,21 @@ impl Settings {
         self.cert.is_empty() && self.key.is_empty() && self.generated.is_some()
     }
 
+    /// Returns the flag that generates the certificate, if one does, and the paths of that certificate and its key.
+    pub fn generated_files(&self) -> Option<(&'static str, [PathBuf; 2])> {
+        let generated = self.generated.as_ref().filter(|_| self.is_generated())?;
+        let flag = if self.port == Port::Peer { "--peer-auto-tls" } else { "--auto-tls" };
+        Some((flag, [generated.certificate(), generated.key()]))
+    }
+
+    /// Makes the checks of [`crate::Tls::load`] that need no files.
+    pub fn validate(&self) -> Result<(), String> {
+        self.check()?;
+        Protocols::read(&self.cipher_suites, &self.min_version, &self.max_version, &mut Vec::new()).map(drop)
+    }
+
     /// Returns this port's flag for a kind of file, such as `--peer-key-file` for `key`.
-    pub(crate) fn flag(&self, kind: &str) -> String {
+    pub fn flag(&self, kind: &str) -> String {
         match (self.port, kind) {
             (Port::Client, "crl") => "--client-crl-file".to_owned(),
             (Port::Client, _) => format!("--{kind}-file"),

@@ -275,11 +275,8 @@ impl Inner {
 
     fn expiries(&self) -> Vec<Expiry> {
         let settings = &self.settings;
-        let shown = match settings.generated.as_ref().filter(|_| settings.is_generated()) {
-            Some(generated) => {
-                let flag = if settings.port == Port::Peer { "--peer-auto-tls" } else { "--auto-tls" };
-                (flag.to_owned(), generated.certificate().display().to_string())
-            }
+        let shown = match settings.generated_files() {
+            Some((flag, [certificate, _])) => (flag.to_owned(), certificate.display().to_string()),
             None => (settings.flag("cert"), settings.cert.clone()),
         };
         let names = [shown, (settings.flag("client-cert"), settings.client_cert.clone())];

@@ -15,6 +15,13 @@ fn json(member: &Member, arguments: &[&str]) -> Value {
     serde_json::from_str(&member.ok(&[arguments, &["-w=json"]].concat())).expect("JSON")
 }
 
+/// Returns the texts of the status's findings with this code.
+pub(super) fn findings(member: &Member, code: &str) -> Vec<String> {
+    let status: Value = serde_json::from_str(&member.http_get("/cetera/status").expect("a response")).expect("JSON");
+    let all = status["findings"].as_array().expect("a list").iter();
+    all.filter(|it| it["code"] == code).map(|it| it["text"].as_str().expect("a text").to_owned()).collect()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: run ./scripts/test --all"]
 async fn a_writer_a_lister_and_a_watch_leak_are_found_and_contained() {
@@ -64,6 +71,7 @@ async fn a_writer_a_lister_and_a_watch_leak_are_found_and_contained() {
     assert!(!root(&["top"]).expect("a view").contains("secret"));
     assert!(page(&cluster[1].launch.place.peer, "POST /cetera/traffic/60").starts_with("HTTP/1.1 403"));
 
+    assert_eq!(findings(&cluster[0], "limit_rejecting").pop(), None);
     root(&["limit", "set", "--client=writer", "--writes-per-second=1"]).expect("a limit");
     root(&["limit", "set", "--client=lister", "--reads-per-second=1"]).expect("a limit");
     root(&["limit", "set", "--client=leaker", "--watches=20"]).expect("a limit");
@@ -88,6 +96,12 @@ async fn a_writer_a_lister_and_a_watch_leak_are_found_and_contained() {
     assert!(refused.contains("ResourceExhausted") && refused.contains("20 watches"), "{refused}");
     let metrics = page(cluster[1].address(), "GET /metrics");
     assert!(metrics.contains("resource=\"watches\"} 20") && !metrics.contains("leaker"));
+    eventually("the status names each limit", || {
+        let text = findings(&cluster[0], "limit_rejecting").concat();
+        assert!(!["writer", "lister", "leaker", "127.0.0.1"].iter().any(|name| text.contains(name)), "{text}");
+        let flags = ["--writes-per-second", "--reads-per-second", "--watches"];
+        flags.iter().all(|flag| text.contains(flag)).then_some(()).ok_or(text)
+    });
     drop(watches);
     eventually("the watches have ended", || {
         let leaker = json(&cluster[0], &[ROOT, "limit", "list"])["limits"][0].clone();
@@ -144,4 +158,25 @@ fn a_prefix_limit_survives_restarts_and_a_snapshot() {
     is_enforced(&restored);
     restored.ctl(&["limit", "remove", "--prefix=/a/"]).expect("removed");
     restored.ctl(&["put", "/a/2", "v"]).expect("no limit");
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_limit_is_reported_only_while_it_rejects_requests() {
+    let member = sole("m");
+    member.start_with(&["--max-request-bytes=1000"]).await_ready();
+    member.ok(&["limit", "set", "--prefix=/secret/", "--keys=1"]);
+    member.ok(&["put", "/secret/1", "v"]);
+    member.ctl(&["put", "large", &"v".repeat(2_000)]).expect_err("an oversized request");
+    assert_eq!(findings(&member, "limit_rejecting").pop(), None);
+    (0..2).for_each(|_| drop(member.ctl(&["put", "/secret/2", "v"]).expect_err("the limit")));
+    let await_count = |count| {
+        eventually("the warnings", || {
+            let texts = findings(&member, "limit_rejecting");
+            if texts.len() == count { Ok(texts.concat()) } else { Err(texts) }
+        })
+    };
+    let text = await_count(1);
+    assert!(text.contains("--keys") && !text.contains("secret"), "{text}");
+    await_count(0);
 }

@@ -1,5 +1,5 @@
 //! Authorities, certificates and revocation lists of three members and of their clients are replaced while the clients work:
-//! no request fails.
+//! no request fails. The status reports a replaced file that would make a restart fail.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use cetera_etcd::{Client, Error, Tls};
 use cetera_testbed::Member;
-use cetera_testbed::wait::TIMEOUT;
+use cetera_testbed::wait::{TIMEOUT, eventually};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa, KeyIdMethod,
     KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
@@ -16,13 +16,15 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::group::three;
+use crate::group::noisy::findings;
+use crate::group::{sole, three};
 
 /// Requests that are answered between two steps at least.
 const REQUESTS: u64 = 100;
 /// Clients that keep their connections, and clients that make a new one for each request.
 const STEADY: usize = 2;
 const FRESH: usize = 3;
+const SERVING: &str = "ready to serve client requests";
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -250,5 +252,108 @@ fn no_request_fails_while_certificates_are_renewed() {
     for member in cluster.iter() {
         member.stop();
         member.start().await_ready();
+    }
+}
+
+/// Starts a member with `flags`, in which `@` stands for a directory with valid files. `script` runs there first.
+fn start_with_files(flags: &str, script: &str) -> (Member, Files) {
+    let (mut member, ca) = (sole("m"), authority("ca"));
+    let files = Files::new(member.data_dir().parent().expect("a directory"), "m");
+    files.show(&signed(&ca, 1));
+    files.replace("renewed.pem", &signed(&ca, 2).0);
+    files.replace("ca.pem", &ca.pem());
+    files.replace("revoked.pem", &revoked(&ca, []));
+    files.replace("password", "password");
+    #[cfg(feature = "backup")]
+    files.replace("age", &cetera_backup::generate_key().0);
+    let (dir, client, peer) = (member.data_dir().display(), member.address(), member.peer_url());
+    let config = format!("data-dir: {dir}\nlisten-client-urls: http://{client}\nlisten-peer-urls: {peer}\n");
+    files.replace("config", &config);
+    edit(&files, &format!("mkdir logs; {script}"));
+    member.launch.flags = flags.split(' ').map(|flag| flag.replace('@', &files.path(""))).collect();
+    member.start().await_log(SERVING);
+    (member, files)
+}
+
+fn edit(files: &Files, script: &str) {
+    cetera_testbed::shell::run(std::process::Command::new("sh").args(["-ec", script]).current_dir(&files.0))
+        .expect(script);
+}
+
+fn await_unusable(member: &Member) -> String {
+    eventually("the finding", || findings(member, "file_unusable").pop().ok_or(&member.launch.flags))
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_file_that_would_make_a_restart_fail_is_reported() {
+    // The finding must name the first flag and its file.
+    let cases = [
+        (
+            "--cert-file=@cert.pem --key-file=@key.pem --listen-metrics-urls=https://127.0.0.1:0",
+            "cp renewed.pem cert.pem",
+        ),
+        ("--peer-key-file=@key.pem --peer-cert-file=@cert.pem", "rm key.pem"),
+        ("--peer-client-key-file=@key.pem --peer-client-cert-file=@cert.pem", "echo SECRET >key.pem"),
+        ("--peer-trusted-ca-file=@ca.pem", ": >ca.pem"),
+        ("--peer-crl-file=@revoked.pem --peer-trusted-ca-file=@ca.pem", "echo SECRET >revoked.pem"),
+        ("--peer-auto-tls", "echo SECRET | tee ../*/fixtures/peer/key.pem"),
+        ("--auth-token=jwt,sign-method=ES256,priv-key=@key.pem", "echo SECRET >key.pem"),
+        ("--root-password-file=@password --bcrypt-cost=4", ": >password"),
+        #[cfg(feature = "backup")]
+        ("--backup-key-file=@age --backup-url=file://@backup", "echo SECRET >age"),
+        ("--config-file=@config", "echo 'heartbeat-interval: SECRET' >>config"),
+        ("--config-file=@config", "echo 'peer-transport-security: {trusted-ca-file: SECRET}' >>config"),
+        ("--audit-log=@logs/audit", "mv logs gone"),
+        ("--log-outputs=stderr,@logs/log", "mv logs gone"),
+        ("--listen-metrics-urls=unix://@logs/s", "mv logs gone"),
+    ];
+    let started = cases.map(|(flags, damage)| {
+        let (member, files) = start_with_files(flags, "");
+        edit(&files, damage);
+        (flags.split(' ').next().expect("a flag"), member, files)
+    });
+    for (flag, member, files) in started {
+        let text = await_unusable(&member);
+        assert!(text.contains(flag.split('=').next().expect("a name")) && !text.contains("SECRET"), "{text}");
+        assert!(flag.split_once('@').is_none_or(|(_, file)| text.contains(&files.path(file))), "{text}");
+        member.kill();
+        assert_eq!(member.start().await_exit().0.code(), Some(1), "{flag}");
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_repaired_or_unneeded_file_is_not_reported() {
+    let cases = [
+        ("--cert-file=@cert.pem --key-file=@key.pem", "", "rm key.pem"),
+        ("--peer-trusted-ca-file=@ca.pem", "", "head -n 2 cert.pem >>ca.pem"),
+        ("--peer-auto-tls", "", "rm -r ../*/fixtures"),
+        ("--discovery-cacert=@ca.pem", "", "rm ca.pem"),
+        ("--log-outputs=stderr,@logs/log", "", "rm logs/log"),
+        ("--log-outputs=stderr,@logs/log --enable-log-rotation", "", "mv logs gone"),
+        (
+            "--peer-cert-file=@cert.pem --peer-key-file=@pipe",
+            "mkfifo pipe; cp key.pem pipe >/dev/null 2>&1 &",
+            "rm pipe",
+        ),
+    ];
+    // The JWT key is damaged last, so its finding would include any false alarm.
+    let started = cases.map(|(flags, setup, change)| {
+        let flags = format!("{flags} --auth-token=jwt,sign-method=HS256,priv-key=@password");
+        let (member, files) = start_with_files(&flags, setup);
+        edit(&files, &format!("{change}; rm password"));
+        (member, files, setup)
+    });
+    for (member, files, _) in &started {
+        let text = await_unusable(member);
+        assert!(text.contains("--auth-token") && text.matches(" --").count() == 1, "{text}");
+        files.replace("password", "password");
+    }
+    for (member, files, setup) in started {
+        eventually("the finding to clear", || findings(&member, "file_unusable").pop().map_or(Ok(()), Err));
+        member.kill();
+        edit(&files, setup);
+        member.start().await_log(SERVING);
     }
 }

@@ -13,7 +13,9 @@ use cetera_log as log;
 use cetera_net::open_files;
 use cetera_net::socket::{Either, Listener, Loose, Stream};
 use cetera_net::timeout::within;
+use cetera_services::budget::Budget;
 use cetera_services::transport::PeerIdentity;
+use cetera_services::usage::LimitKind;
 use cetera_tls::{Acceptor, Tls};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
@@ -129,7 +131,7 @@ pub(super) struct NewConnection {
 }
 
 /// Accepts connections until the task is aborted.
-pub(super) async fn accept(bound: Bound, dispatch: impl Fn(NewConnection)) {
+pub(super) async fn accept(bound: Bound, budget: Arc<Budget>, dispatch: impl Fn(NewConnection)) {
     let Bound { listener, serving, tls, accepts_plaintext } = bound;
     let listener = match listener.serve() {
         Ok(listener) => listener,
@@ -141,6 +143,7 @@ pub(super) async fn accept(bound: Bound, dispatch: impl Fn(NewConnection)) {
             // The kernel assigns the lowest free descriptor, so its number tracks how many are open.
             Ok(socket) if socket.as_raw_fd() as u64 >= fd_limit => {
                 log::warning!("rejected a client connection: too many open files", "open-files" = socket.as_raw_fd());
+                budget.rejected.note(LimitKind::Connections);
                 drop(socket);
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
@@ -149,6 +152,9 @@ pub(super) async fn accept(bound: Bound, dispatch: impl Fn(NewConnection)) {
                 Err(error) => log::warning!("failed to accept a connection", "error" = log::Shown(error)),
             },
             Err(error) => {
+                if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) {
+                    budget.rejected.note(LimitKind::Connections);
+                }
                 log::warning!("failed to accept a connection", "error" = log::Shown(error));
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }

@@ -410,7 +410,8 @@ impl Pump {
         };
         for bound in listeners {
             let pool = Arc::clone(&self.pool);
-            self.acceptors.push(spawn_local(accept(bound, move |connection| pool.dispatch(connection))));
+            let budget = Arc::clone(&self.connections.frontend.memory);
+            self.acceptors.push(spawn_local(accept(bound, budget, move |connection| pool.dispatch(connection))));
         }
         for (connection, share) in connections {
             self.connections.serve(connection, share);

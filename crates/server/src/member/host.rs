@@ -27,6 +27,11 @@ impl<'a> Host<'a> {
         }
     }
 
+    /// Returns whether the process opens `--log-outputs` when it starts.
+    pub(super) fn opens_logs(self) -> bool {
+        matches!(self, Host::Program(Some(_)))
+    }
+
     pub(super) fn is_stopping(self) -> Option<&'a AtomicBool> {
         match self {
             Host::Program(_) => None,

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cetera_config::{Config, Url};
+use cetera_config::Config;
 use cetera_net::tls;
 use cetera_services::NodeAccess as _;
 use cetera_services::hub::HubOptions;
@@ -14,6 +14,7 @@ use cetera_tls::Tls;
 
 pub(super) use self::listeners::{bind, bind_peers};
 use crate::bootstrap::Running;
+use crate::conditions::has_client_tls;
 use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::http::Endpoints;
 use crate::http::peer::PeerEndpoints;
@@ -29,8 +30,7 @@ use crate::rpc::{RpcServices, Settings, watch::WatchService};
 const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
 
 pub(super) fn client_tls(config: &Config) -> Result<Option<Tls>, String> {
-    let mut urls = config.listen_client.iter().chain(&config.listen_client_http).chain(&config.listen_metrics);
-    urls.any(Url::is_secure).then(|| tls::load(config.client_tls.clone())).transpose()
+    has_client_tls(config).then(|| tls::load(config.client_tls.clone())).transpose()
 }
 
 pub(super) fn start_peers(

@@ -22,7 +22,7 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, TryLockError, mpsc};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError, mpsc};
 use std::time::{Duration, Instant};
 
 use cetera_net::clock;
@@ -39,6 +39,7 @@ use tokio::sync::{Notify, oneshot};
 use super::lock;
 use super::process::Process;
 use super::work::{Pools, WorkKind};
+use crate::conditions::Observed;
 use crate::forecast::Forecast;
 use crate::peer::{PeerNode, PeersHandle};
 use crate::requests::audit::{AuditLog, Line};
@@ -83,6 +84,7 @@ struct Shared {
     budget: Arc<Budget>,
     usage: Arc<Usage>,
     forecast: Forecast,
+    observed: Mutex<Observed>,
     revision_times: Arc<RevisionTimes>,
     audit_log: OnceLock<Arc<AuditLog>>,
 }
@@ -137,6 +139,7 @@ impl NodeHandle {
             budget: Arc::default(),
             usage: Arc::default(),
             forecast: Forecast::default(),
+            observed: Mutex::default(),
             revision_times: Arc::default(),
             audit_log: OnceLock::new(),
         }))
@@ -243,6 +246,10 @@ impl NodeHandle {
 
     pub(crate) fn revision_times(&self) -> &Arc<RevisionTimes> {
         &self.0.revision_times
+    }
+
+    pub(crate) fn observed(&self) -> MutexGuard<'_, Observed> {
+        lock(&self.0.observed)
     }
 
     pub(crate) fn forecast(&self) -> &Forecast {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use cetera_proto::services::Kind;
 use cetera_services::status::{Code, other};
 use cetera_services::transport::{CallId, Status};
+use cetera_services::usage::LimitKind;
 use h2::RecvStream;
 
 use super::LATE_END_TIMEOUT;
@@ -118,6 +119,7 @@ impl Companion {
         // Backpressure: stop reading requests while the client is not reading responses.
         let is_blocked = over_budget || !self.read(cx);
         if !self.count_unread(is_blocked) {
+            self.frontend.memory.rejected.note(LimitKind::Unread);
             let message = "too many requests are waiting for clients to read earlier responses".to_string();
             self.frontend.reject(self.call, other(Code::ResourceExhausted, message));
             return Poll::Ready(());

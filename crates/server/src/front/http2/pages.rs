@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cetera_services::limits;
+use cetera_services::usage::LimitKind;
 use futures_util::future::{Either, select};
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
@@ -48,7 +49,9 @@ impl Pages {
         let mut charge = self.account.charge(Purpose::Subscribed, 0);
         let headers = request.headers().iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
         let bytes = REQUEST_BYTES.max(2 * headers.sum::<usize>());
-        if self.unsent.get() >= limits::HTTP_OUTPUT_BYTES_MAX || !charge.try_resize(bytes) {
+        let is_unread = self.unsent.get() >= limits::HTTP_OUTPUT_BYTES_MAX;
+        if is_unread || !charge.try_resize(bytes) {
+            self.frontend.memory.rejected.note(if is_unread { LimitKind::Unread } else { LimitKind::Memory });
             return respond.send_reset(Reason::REFUSED_STREAM);
         }
         let (mut head, body) = request.into_parts();
