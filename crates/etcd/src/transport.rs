@@ -8,4 +8,6 @@ pub(crate) mod health;
 pub(crate) mod message;
 pub(crate) mod parts;
 mod preface;
+#[cfg(not(no_tls))]
+mod sniff;
 pub(crate) mod stream;

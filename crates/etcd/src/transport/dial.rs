@@ -2,6 +2,8 @@
 
 use super::endpoint::{Address, Endpoint};
 use super::preface::PrefaceCheck;
+#[cfg(not(no_tls))]
+use super::sniff::{FirstByte, Sniffed};
 use crate::Config;
 #[cfg(not(no_tls))]
 use crate::tls::{HandshakeError, Tls};
@@ -62,8 +64,8 @@ pub(crate) struct Handshake {
 pub(crate) async fn dial(endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure> {
     let connecting = async {
         #[cfg(not(no_tls))]
-        if let Some(tls) = tls_for(endpoint, config.tls.as_ref()) {
-            return handshake(open_secure(endpoint, &tls, b"h2").await?, true, config).await;
+        if let Some(socket) = open_secure(endpoint, config.tls.as_ref(), b"h2").await? {
+            return handshake(socket, true, config).await;
         }
         assert_ne!(endpoint.tls, Some(true), "parsing rejects the TLS endpoint {}", endpoint.text);
         handshake(open(endpoint).await?, false, config).await
@@ -87,11 +89,28 @@ impl Endpoint {
         &self,
         tls: Option<&Tls>,
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
-        let socket = match tls_for(self, tls) {
-            Some(tls) => open_secure(self, &tls, b"http/1.1").await,
+        let socket = match open_secure(self, tls, b"http/1.1").await.transpose() {
+            Some(secured) => secured,
             None => open(self).await,
         };
         socket.map_err(|failure| io::Error::other(failure.cause))
+    }
+
+    /// Returns whether this is a `unix:` endpoint whose server does not speak TLS. It attempts a handshake to find out.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. Dropping its future closes the socket.
+    pub async fn is_plaintext_socket(&self) -> bool {
+        self.is_tls_optional()
+            && matches!(
+                open_secure(self, Some(&Tls::new().danger_accept_any_certificate()), b"http/1.1").await,
+                Ok(None)
+            )
+    }
+
+    fn is_tls_optional(&self) -> bool {
+        self.tls.is_none() && matches!(self.address, Address::Unix(_))
     }
 }
 
@@ -140,16 +159,25 @@ fn tls_for(endpoint: &Endpoint, tls: Option<&Tls>) -> Option<Tls> {
     endpoint.tls.unwrap_or(tls.is_some_and(|tls| !tls.https_only)).then(|| tls.cloned().unwrap_or_default())
 }
 
+/// Returns `None` if the connection is to use plaintext, as it does for a `unix:` server that does not speak TLS.
 #[cfg(not(no_tls))]
-async fn open_secure(endpoint: &Endpoint, tls: &Tls, protocol: &[u8]) -> Result<Box<dyn Socket>, Failure> {
+async fn open_secure(
+    endpoint: &Endpoint,
+    tls: Option<&Tls>,
+    protocol: &[u8],
+) -> Result<Option<Box<dyn Socket>>, Failure> {
+    let Some(tls) = tls_for(endpoint, tls) else { return Ok(None) };
+    let first = FirstByte::default();
     let (name, alternative) = endpoint.server_names();
-    let mut secured = tls.negotiate(name, open(endpoint).await?, protocol).await;
+    let mut secured = tls.negotiate(name, Sniffed(open(endpoint).await?, first.clone()), protocol).await;
     if let Some(name) = alternative.filter(|_| matches!(secured, Err(HandshakeError::Rejected(_)))) {
-        secured = tls.negotiate(name, open(endpoint).await?, protocol).await;
+        secured = tls.negotiate(name, Sniffed(open(endpoint).await?, first.clone()), protocol).await;
     }
     match secured {
-        Ok(secured) => Ok(Box::new(secured)),
+        Ok(secured) => Ok(Some(Box::new(secured))),
         Err(HandshakeError::Rejected(cause)) => Err(Failure::permanent(cause)),
+        // etcd's plaintext listener closes the connection without a response.
+        Err(HandshakeError::Protocol(_)) if endpoint.is_tls_optional() && !first.is_tls() => Ok(None),
         Err(HandshakeError::Protocol(error)) => Err(tls_failure(&error)),
     }
 }
@@ -159,7 +187,7 @@ async fn open_secure(endpoint: &Endpoint, tls: &Tls, protocol: &[u8]) -> Result<
 fn tls_failure(error: &io::Error) -> Failure {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
-            Failure::permanent("the server does not use TLS; use an http:// endpoint, or unix: without TLS settings")
+            Failure::permanent("the server does not use TLS; use an http:// or unix: endpoint")
         }
         // Errors from rustls are permanent, but I/O errors may be transient.
         found => Failure { permanent: found.is_some(), cause: format!("TLS: {error}") },
@@ -197,5 +225,36 @@ async fn handshake(socket: Box<dyn Socket>, tls: bool, config: &Config) -> Resul
             Err(e) => Failure::transient(e),
             Ok(()) => Failure::transient("the server closed the connection during the handshake"),
         }),
+    }
+}
+
+#[cfg(all(test, unix, not(no_tls)))]
+mod tests {
+    use super::*;
+    use std::io::{Read as _, Write as _};
+
+    #[tokio::test]
+    async fn only_a_unix_endpoint_whose_server_lacks_tls_uses_plaintext() {
+        for (scheme, response, is_plaintext) in [
+            ("unix", &b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], true),
+            ("unix", b"", true),
+            // The alert for a bad certificate, and a handshake that ends early.
+            ("unix", b"\x15\x03\x03\x00\x02\x02\x2a", false),
+            ("unix", b"\x16\x03\x03", false),
+            ("unixs", b"", false),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let listener = std::os::unix::net::UnixListener::bind(dir.path().join("s")).unwrap();
+            let server = std::thread::spawn(move || {
+                let (mut socket, _) = listener.accept().unwrap();
+                assert!(socket.read(&mut [0; 16 << 10]).unwrap() > 0);
+                socket.write_all(response).unwrap();
+            });
+            let endpoint = Endpoint::parse(&format!("{scheme}://{}/s", dir.path().display())).unwrap();
+            let opened = open_secure(&endpoint, Some(&Tls::new().danger_accept_any_certificate()), b"h2").await;
+            assert_eq!(matches!(opened, Ok(None)), is_plaintext, "{scheme} {response:?}");
+            server.join().unwrap();
+        }
+        assert!(!Endpoint::parse("a:1").unwrap().is_tls_optional());
     }
 }
