@@ -1,4 +1,4 @@
-"""Lints and renders the Helm chart with several sets of values. scripts/lint runs this with helm on the PATH."""
+"""Lints and renders the Helm chart with several sets of values. scripts/lint runs this with helm and promtool."""
 
 import copy
 import json
@@ -243,8 +243,12 @@ class Chart(unittest.TestCase):
     def test_alerts_select_the_scraped_job(self) -> None:
         job = find(self.everything, "ServiceMonitor")["spec"]["endpoints"][0]["relabelings"][0]["replacement"]
         for rule in alerts(self.everything):
-            self.assertIn(f'{{job="{job}"}}', rule["expr"])
+            self.assertIn(f'{{job="{job}"', rule["expr"])
             self.assertNotIn("}{", rule["expr"])
+
+    def test_a_stopped_cluster_expects_no_targets(self) -> None:
+        stopped = alerts(render(OWN_CERTIFICATE, values={"metrics": EVERYTHING["metrics"], "replicaCount": 0}))
+        self.assertEqual(stopped, [rule for rule in alerts(self.everything) if rule["alert"] != "CeteraNoTargets"])
 
     def test_each_alert_has_a_severity_a_summary_and_a_runbook(self) -> None:
         parts = re.split(r"^## (Cetera\w+)\n", (ROOT / RUNBOOKS).read_text(), flags=re.M)
@@ -281,6 +285,85 @@ class Chart(unittest.TestCase):
     def test_the_app_version_is_the_servers(self) -> None:
         version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
         self.assertEqual(re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.M), [version])
+
+
+def condition(code: str, severity: str) -> str:
+    return f'cetera_condition{{code="{code}",severity="{severity}"}}'
+
+
+# The series of one member, and the alerts that they ever fire. A number is constant, and a string has a value a minute.
+Scenario = tuple[dict[str, int | str], list[str]]
+
+
+class Alerts(unittest.TestCase):
+    """Evaluates the chart's rules and the plain ones with promtool."""
+
+    def evaluate(self, rules: list[Object], job: str, scenarios: list[Scenario]) -> None:
+        tests = []
+        for series, expected in scenarios:
+            inputs = []
+            for selector, values in ({"up": 1, "cetera_server_stale": 0} | series).items():
+                name, _, labels = selector.rstrip("}").partition("{")
+                samples = values if isinstance(values, str) else f"{values}+0x20"
+                inputs.append({"series": f'{name}{{job="{job}",instance="m1",{labels}}}', "values": samples})
+            query = 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))'
+            fired = [{"labels": f'{{alertname="Cetera{name}"}}', "value": 1} for name in expected]
+            # A failure prints the query, so a comment identifies the scenario.
+            check = {"expr": f"{query} # {series}", "eval_time": "20m", "exp_samples": fired}
+            tests.append({"interval": "1m", "input_series": inputs, "promql_expr_test": [check]})
+        with tempfile.TemporaryDirectory() as directory:
+            Path(directory, "rules").write_text(json.dumps({"groups": [{"name": "cetera", "rules": rules}]}))
+            Path(directory, "tests").write_text(json.dumps({"rule_files": ["rules"], "tests": tests}))
+            command = ["promtool", "test", "rules", "tests"]
+            result = subprocess.run(command, cwd=directory, capture_output=True, text=True)
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+
+    def check(self, *scenarios: Scenario, plain_job: str = "cetera") -> None:
+        plain = yaml.safe_load((CHART / "files/alerts.yaml").read_text())["groups"][0]["rules"]
+        self.evaluate(plain, plain_job, list(scenarios))
+        rendered = alerts(render(OWN_CERTIFICATE, values={"metrics": EVERYTHING["metrics"]}))
+        self.evaluate(rendered, "ns/cetera", list(scenarios))
+
+    def test_a_cluster_without_targets_fires_under_any_job_name(self) -> None:
+        for job in ("cetera", "other"):
+            self.check(
+                ({}, []),
+                ({"up": "_", "cetera_server_stale": "_"}, ["NoTargets"]),
+                ({"up": "1 stale", "cetera_server_stale": "0 stale"}, ["NoTargets"]),
+                ({"up": "1 stale _ 1+0x20", "cetera_server_stale": "0 stale _ 0+0x20"}, []),
+                plain_job=job,
+            )
+
+    def test_a_missing_member_pages_once(self) -> None:
+        known, active = (f'etcd_network_{name}_peers{{Local="a",Remote="b"}}' for name in ("known", "active"))
+        self.check(
+            ({known: 1}, ["MemberMissing"]),
+            ({known: 1, active: "1 0 0 1+0x20"}, []),
+            ({known: 1, 'etcd_server_id{server_id="b"}': 1}, []),
+            ({known: 1, "up": 0}, ["MemberDown"]),
+            ({known: 1, "cetera_server_stale": 1, "etcd_server_has_leader": 0}, ["NoLeader"]),
+        )
+
+    def test_a_condition_fires_one_alert(self) -> None:
+        self.check(
+            ({condition("future", "critical"): 1}, ["ConditionCritical"]),
+            ({condition("future", "warning"): 1}, ["ConditionWarning"]),
+            ({condition("future", "notice"): 1, condition("corrupt", "critical"): 0}, []),
+            ({condition("rollout_held", "warning"): "1+0x10 0+0x10"}, []),
+            ({condition("no_leader", "critical"): 1, "etcd_server_has_leader": 0}, ["NoLeader"]),
+            ({condition("log_failed", "critical"): 1, "etcd_server_has_leader": 0}, ["ConditionCritical"]),
+            ({condition("fenced", "critical"): 1, "cetera_server_state_fenced": 1}, ["StateWrong"]),
+            ({condition("log_full", "critical"): 1, "cetera_server_disk_low": 1}, ["DiskLow"]),
+            ({condition("log_full", "critical"): 1}, ["ConditionCritical"]),
+            ({condition("corrupt", "critical"): 1, "cetera_server_disk_low": 1}, ["DiskLow", "ConditionCritical"]),
+            ({condition("backup_failing", "warning"): 1, "cetera_backup_failing": 1}, ["BackupFailing"]),
+        )
+
+    def test_the_rules_name_only_existing_conditions_and_alerts(self) -> None:
+        rules = (CHART / "files/alerts.yaml").read_text()
+        codes = re.findall(r'"(\w+)" => Row', (ROOT / "crates/node/src/conditions/table.rs").read_text())
+        named = "|".join(re.findall(r'(?:code|alertname)[!=~]+"(.*?)"', rules)).split("|")
+        self.assertEqual(set(named) - {*codes, *re.findall(r"alert: (\w+)", rules)}, set())
 
 
 class Dependency(unittest.TestCase):

@@ -3,8 +3,12 @@
 groups:
   - name: cetera
     rules:
+      # This alert and CeteraWritesFail yield to a condition that names their cause.
       - alert: CeteraNoLeader
-        expr: etcd_server_has_leader == 0
+        expr: |-
+          etcd_server_has_leader == 0
+          unless on (job, instance)
+          cetera_condition{code=~"directory_lost|log_full|log_failed|disk_hung|outdated|isolated|reverted"} == 1
         for: 1m
         labels:
           severity: critical
@@ -21,6 +25,32 @@ groups:
           summary: >-
             Member {{ $labels.instance }} of {{ $labels.job }} is down, or Prometheus cannot reach it.
           runbook_url: docs/operations/alerts.md#ceteramemberdown
+      # Every release exports cetera_server_stale, so it identifies the members whatever their job is named.
+      - alert: CeteraNoTargets
+        expr: |-
+          (count by (job) (count_over_time(cetera_server_stale[1h])) unless on (job) up)
+          or on () (absent(up{job="cetera"}) unless on () cetera_server_stale)
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Prometheus finds no member of {{ $labels.job }}, so the whole cluster may be down.
+          runbook_url: docs/operations/alerts.md#ceteranotargets
+      # Finds a member that is neither scraped nor connected, unless CeteraMemberDown or CeteraNoLeader applies.
+      - alert: CeteraMemberMissing
+        expr: |-
+          count by (job, Remote) (etcd_network_known_peers == 1 and on (job, instance) cetera_server_stale == 0)
+          unless on (job, Remote) label_replace(etcd_server_id, "Remote", "$1", "server_id", "(.*)")
+          unless on (job, Remote) etcd_network_active_peers == 1
+          unless on (job) up{job="cetera"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Neither Prometheus nor the other members of {{ $labels.job }} find the member with ID {{ $labels.Remote }}.
+          runbook_url: docs/operations/alerts.md#ceteramembermissing
       - alert: CeteraAlarm
         expr: etcd_debugging_server_alarms > 0
         labels:
@@ -213,7 +243,10 @@ groups:
             15 minutes. Each one can fail writes in flight.
           runbook_url: docs/operations/alerts.md#ceteraleaderchanges
       - alert: CeteraWritesFail
-        expr: rate(etcd_server_proposals_failed_total[5m]) > 0.1
+        expr: |-
+          rate(etcd_server_proposals_failed_total[5m]) > 0.1
+          unless on (job, instance)
+          cetera_condition{code=~"directory_lost|log_full|log_failed|disk_hung|outdated|isolated|reverted"} == 1
         for: 5m
         labels:
           severity: critical
@@ -231,3 +264,60 @@ groups:
             Member {{ $labels.instance }} of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its open-file
             limit, and may soon reject new connections.
           runbook_url: docs/operations/alerts.md#ceterafilesrunout
+      # These two report every condition, unless a rule above is already reporting it. They must come last, because they
+      # read the results of those rules.
+      - alert: CeteraConditionCritical
+        expr: |-
+          cetera_condition{severity="critical",code!="no_leader"} == 1
+          unless (cetera_condition{code=~"nospace_alarm|corrupt_alarm"}
+            and on (job, instance) ALERTS{alertname="CeteraAlarm"})
+          unless (cetera_condition{code=~"corrupt|disputed"}
+            and on (job, instance) ALERTS{alertname="CeteraAlarm",alarm_type="CORRUPT"})
+          unless (cetera_condition{code=~"disk_full|disk_full_alone|log_full"}
+            and on (job, instance) ALERTS{alertname="CeteraDiskLow"})
+          unless (cetera_condition{code=~"fenced|fenced_migrating|disputed"}
+            and on (job, instance) ALERTS{alertname=~"CeteraStateWrong|CeteraMigrationMismatch"})
+          unless (cetera_condition{code=~"outdated|isolated"}
+            and on (job, instance) ALERTS{alertname="CeteraHistoryConflict"})
+          unless (cetera_condition{code="membership_disputed"}
+            and on (job, instance) ALERTS{alertname="CeteraMembershipMismatch"})
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Member {{ $labels.instance }} of {{ $labels.job }} has the condition {{ $labels.code }}. Run
+            `cetera status` for the remedy.
+          runbook_url: docs/operations/alerts.md#ceteraconditioncritical
+      # The delay outlasts the warnings of a rolling restart, such as rollout_held.
+      - alert: CeteraConditionWarning
+        expr: |-
+          cetera_condition{severity="warning"} == 1
+          unless (cetera_condition{code="unknown_alarm"}
+            and on (job, instance) ALERTS{alertname="CeteraAlarm"})
+          unless (cetera_condition{code="stale"}
+            and on (job, instance) ALERTS{alertname="CeteraMemberStale"})
+          unless (cetera_condition{code="cut_off"}
+            and on (job, instance) ALERTS{alertname="CeteraPeerLost"})
+          unless (cetera_condition{code=~"disk_slow|disk_stalled"}
+            and on (job) ALERTS{alertname="CeteraSlowDisk"})
+          unless (cetera_condition{code="disk_filling"}
+            and on (job, instance) ALERTS{alertname="CeteraDiskLow"})
+          unless (cetera_condition{code="quota_filling"}
+            and on (job, instance) ALERTS{alertname="CeteraQuotaNearlyUsed"})
+          unless (cetera_condition{code="certificate_expiring"}
+            and on (job, instance) ALERTS{alertname="CeteraCertificateExpiring"})
+          unless (cetera_condition{code="limit_rejecting"}
+            and on (job, instance) ALERTS{alertname="CeteraMemoryRejections"})
+          unless (cetera_condition{code="backup_failing"}
+            and on (job, instance) ALERTS{alertname="CeteraBackupFailing"})
+          unless (cetera_condition{code=~"backup_foreign|backup_stopped|auto_restore_blocked"}
+            and on (job) ALERTS{alertname=~"CeteraBackupBehind|CeteraBackupUnverified"})
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Member {{ $labels.instance }} of {{ $labels.job }} has the condition {{ $labels.code }}. Run
+            `cetera status` for the remedy.
+          runbook_url: docs/operations/alerts.md#ceteraconditionwarning

@@ -28,8 +28,14 @@ spec:
   {{- $rules := .Files.Get "files/alerts.yaml" | replace `{job="cetera"}` "" | fromYaml }}
   {{- /* After `--reuse-values`, the value can be absent. Prometheus would expand double braces in an annotation. */}}
   {{- $page := .Values.metrics.prometheusRule.runbookURL | default "" | replace "{" "%7B" | replace "}" "%7D" }}
-  {{- range (first $rules.groups).rules }}
-    {{- $_ := set . "expr" (regexReplaceAll `\b(up|(cetera|etcd|process)_\w+)\b` .expr (printf "${1}{job=%q}" $job)) }}
+  {{- $group := first $rules.groups }}
+  {{- range $group.rules }}
+    {{- /* A cluster that is stopped on purpose has no targets. */}}
+    {{- if and (eq .alert "CeteraNoTargets") (eq (include "cetera.replicas" $) "0") }}
+      {{- $_ := set $group "rules" (without $group.rules .) }}
+    {{- end }}
+    {{- $expr := regexReplaceAll `\b(up|(cetera|etcd|process)_\w+)\b` .expr (printf "${1}{job=%q}" $job) }}
+    {{- $_ := set . "expr" (replace "}{" "," $expr) }}
     {{- if $page }}
       {{- $section := splitList "#" .annotations.runbook_url | last }}
       {{- $_ := set .annotations "runbook_url" (print $page "#" $section) }}
