@@ -18,7 +18,7 @@ test("the backup status follows the archive", async () => {
   const page = await open(browser, `${server.url}/ui/#/cluster`);
   const shown = (role: "region" | "banner", name = "") =>
     expect.poll(() => poll(page).then(() => page.getByRole(role, { name }).innerText()));
-  await shown("region", "Backup").toMatch(/Healthy\s+Timeline 1.*Restorable to\s+Revision 2\s+\d{4}-/s);
+  await shown("region", "Backup").toMatch(/On\s+Timeline 1.*Restorable to\s+Revision 2\s+\d{4}-/s);
   // The automatic check must not pass for a run of `cetera backup verify`.
   await shown("region", "Backup").toMatch(/Base last read back\s+\d{4}-.*run: cetera backup verify/s);
   await shown("region", "Backup").not.toMatch(/verification|verified/i);
@@ -27,9 +27,9 @@ test("the backup status follows the archive", async () => {
   renameSync(archive, join(directory, "moved"));
   writeFileSync(archive, "");
   await server.put("key", "later");
-  await shown("region", "Backup").toMatch(/Failing.*See this member's log/s);
+  await shown("region", "Backup").toMatch(/Needs attention.*Warning.*backup is failing.*See this member's log/s);
   await expectAccessible(page);
   await page.getByRole("link", { name: "Keys" }).click();
-  await shown("banner").toContain("Backup failing");
+  await shown("banner").toContain("Degraded");
   expectNoComplaint(page);
 });

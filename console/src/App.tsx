@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { AccessView } from "./access/AccessView";
-import { fetchBackup } from "./api/backup";
+import { fetchHealth } from "./api/health";
 import { fetchPermissions } from "./api/permissions";
 import { fetchSettings, fetchStatus } from "./api/server";
 import { loginWanted, session } from "./api/session";
@@ -23,8 +23,8 @@ import { words } from "./words";
 
 /** The interval between status and permission requests while the tab is visible. */
 const POLL_MS = 2000;
-/** The backup status is polled less often, because each request returns all of the member's metrics. */
-const BACKUP_POLL_MS = 10_000;
+/** The cluster's health is polled less often, because each request reaches every member. */
+const HEALTH_POLL_MS = 5000;
 
 const VIEWS: Record<Name, () => ComponentChildren> = {
   keys: KeysView,
@@ -49,7 +49,7 @@ export function App() {
       }),
     [],
   );
-  useEffect(() => poll(BACKUP_POLL_MS, () => void fetchBackup()), []);
+  useEffect(() => poll(HEALTH_POLL_MS, () => void fetchHealth(), { needsLogin: false }), []);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       if (!isShortcut(event)) return;
@@ -102,9 +102,9 @@ export function App() {
 }
 
 /** Calls `request` now and at each interval, unless the tab is hidden or needs a login. Returns a function that stops. */
-function poll(intervalMs: number, request: () => void): () => void {
+function poll(intervalMs: number, request: () => void, { needsLogin = true } = {}): () => void {
   const ask = () => {
-    if (!document.hidden && !loginWanted.value) request();
+    if (!document.hidden && !(needsLogin && loginWanted.value)) request();
   };
   ask();
   const timer = setInterval(ask, intervalMs);

@@ -1,7 +1,9 @@
 import { useState } from "preact/hooks";
+import { health } from "./api/health";
 import { ApiError } from "./api/http";
 import { logIn } from "./api/server";
 import { session } from "./api/session";
+import { Health } from "./cluster/Health";
 import { isDirty } from "./keys/editing";
 import { plainText } from "./text";
 import { reason } from "./ui/notice";
@@ -24,6 +26,7 @@ export function Login() {
   };
   return (
     <main class="login">
+      {health.value?.healthy === false && <Health />}
       <form
         onSubmit={(event) => {
           event.preventDefault();

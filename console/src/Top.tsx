@@ -1,8 +1,8 @@
-import { backup } from "./api/backup";
+import { findings, verdict } from "./api/health";
 import { connected } from "./api/http";
 import { permissions } from "./api/permissions";
 import { hasLeader, isReadOnly, status } from "./api/server";
-import { logOut, session } from "./api/session";
+import { loginWanted, logOut, session } from "./api/session";
 import { go, route, views } from "./route";
 import { plainText } from "./text";
 import { switchTheme, theme } from "./theme";
@@ -14,8 +14,13 @@ const THEME_ICONS = { auto: "half", light: "sun", dark: "moon" } as const;
 /** Shows the header bar: navigation, server status and settings. */
 export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: () => void }) {
   const text = words.value;
-  const now = status.value;
-  const backupState = typeof backup.value === "object" ? backup.value.state : undefined;
+  // The member's own status is not refreshed without a login.
+  const now = loginWanted.value ? undefined : status.value;
+  const state = verdict.value;
+  const warnings = findings.value.filter(({ severity }) => severity === "warning").length;
+  const severity =
+    findings.value.some((it) => it.severity === "critical") || state === "unavailable" ? "critical" : "warning";
+  const problem = state === "healthy" ? warnings > 0 && text.health.warnings(warnings) : state && text.health[state];
   return (
     <header class="top">
       <a class="brand" href="#/keys">
@@ -43,17 +48,17 @@ export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: ()
           ))}
       </nav>
       <div class="state" role="status">
-        {(backupState === "failing" || backupState === "lagging" || backupState === "interrupted") && (
-          <a class={`badge backup-${backupState}`} href="#/cluster">
-            {text.backup.problems[backupState]}
+        {problem && (
+          <a class={`badge severity-${severity}`} href="#/cluster">
+            {problem}
           </a>
         )}
-        {!connected.value || !hasLeader.value ? (
+        {!connected.value || (now && !hasLeader.value) ? (
           <span class="lost">{connected.value ? text.noLeader : text.lost}</span>
         ) : (
           now && (
             <span class="revision" title={text.revisionWhy}>
-              <i class="dot" /> {text.revision(now.revision)}
+              <i class={`dot ${problem ? severity : state ? "ok" : "unknown"}`} /> {text.revision(now.revision)}
             </span>
           )
         )}

@@ -9,14 +9,8 @@ test("backup is off only if the page has the member's other metrics", () => {
   expect(readBackup("<html>")).toBe("unknown");
 });
 
-test.each([
-  ["starting", ["restorable 0", "lag_seconds 900"]],
-  ["interrupted", ["restorable 0", "oldest_revision 5"]],
-  ["healthy", ["restorable 1", "lag_seconds 4.5", 'failing{cause="denied"} 0']],
-  ["lagging", ["restorable 1", "lag_seconds 900"]],
-  ["failing", ["restorable 0", 'failing{cause="denied"} 1']],
-])("the state is %s", (state, samples) => {
-  expect(read(...samples)).toMatchObject({ state });
+test("only active causes are listed", () => {
+  expect(read('failing{cause="denied"} 1', 'failing{cause="other"} 0')).toMatchObject({ causes: ["denied"] });
 });
 
 test("values in exponent notation are read", () => {

@@ -1,4 +1,4 @@
-/** Reads the backup status from the member's Prometheus metrics. */
+/** Reads the backup's figures from the member's Prometheus metrics. Its health comes from `health.ts`. */
 import { signal } from "@preact/signals";
 
 const CAUSES = ["foreign", "unencrypted", "denied", "unavailable", "other"] as const;
@@ -11,8 +11,6 @@ export interface Point {
 }
 
 export interface Backup {
-  /** `"interrupted"` means that older points can be restored, but the latest ones need a new base. */
-  state: "starting" | "interrupted" | "healthy" | "lagging" | "failing";
   causes: Cause[];
   /** Whether this member uploads. Only the leader does. */
   isArchiving: boolean;
@@ -28,9 +26,6 @@ export interface Backup {
   gaps: number;
   lastGap: number;
 }
-
-/** A longer lag, in seconds, is reported as a problem, as in the documented alert rule. */
-const LAG_MAX = 60;
 
 /** `undefined` until the first response. It is `"unknown"` if the metrics cannot be read, for example behind a proxy. */
 export const backup = signal<Backup | "off" | "unknown" | undefined>(undefined);
@@ -54,17 +49,14 @@ export function readBackup(metrics: string): Backup | "off" | "unknown" {
   const causes = CAUSES.filter((cause) => value(`failing{cause="${cause}"}`) > 0);
   const from = value("oldest_revision") > 0 ? point("oldest") : undefined;
   const to = value("restorable") > 0 ? point("archived") : undefined;
-  const lagSeconds = value("lag_seconds");
-  const progress = to ? (lagSeconds > LAG_MAX ? "lagging" : "healthy") : from ? "interrupted" : "starting";
   return {
-    state: causes.length > 0 ? "failing" : progress,
     causes,
     isArchiving: value("archiving") > 0,
     timeline: value("timeline"),
     // Times are shown in whole seconds, which must stay inside the range.
     from: from && { ...from, time: Math.ceil(from.time) },
     to,
-    lagSeconds,
+    lagSeconds: value("lag_seconds"),
     lagEntries: value("lag_entries"),
     lastBase: value("last_base_timestamp_seconds"),
     lastReadBack: value("last_verified_timestamp_seconds"),

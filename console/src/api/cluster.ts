@@ -1,4 +1,4 @@
-/** Wraps the cluster APIs: members, alarms, recent metrics and maintenance. */
+/** Wraps the cluster APIs: members, recent metrics and maintenance. */
 import { fromBase64, toArray } from "../bytes";
 import { call, lines } from "./http";
 
@@ -21,16 +21,6 @@ export async function members(abort?: AbortSignal): Promise<Member[]> {
     isLearner: member.isLearner ?? false,
   }));
   return all.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-}
-
-export interface Alarm {
-  member: string;
-  kind: string;
-}
-
-export async function alarms(abort?: AbortSignal): Promise<Alarm[]> {
-  const reply = await call<{ alarms?: { memberID?: string; alarm?: string }[] }>("/v3/maintenance/alarm", {}, abort);
-  return (reply.alarms ?? []).map(({ memberID = "0", alarm = "NONE" }) => ({ member: memberID, kind: alarm }));
 }
 
 /** The metrics for one sampling interval. */

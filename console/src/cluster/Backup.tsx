@@ -1,26 +1,41 @@
 import type { ComponentChildren } from "preact";
 import { backup, type Backup as Status, type Point } from "../api/backup";
+import { backupFindings, health } from "../api/health";
 import { count, dateTime } from "../text";
 import { words } from "../words";
+import { Findings } from "./Health";
 
 /** Shows the state of continuous backup and the range that can be restored. */
 export function Backup() {
   const text = words.value.backup;
   const now = backup.value;
   if (now === undefined) return null;
+  const members = health.value?.members ?? [];
+  const isOn = typeof now === "object" || members.some((member) => member.has_backup);
+  const archived = Math.max(0, ...members.map((member) => member.archived_revision ?? 0));
+  const severity = backupFindings.value[0]?.severity;
   return (
     <section class="card backup" aria-labelledby="backup-title">
       <header>
         <h2 id="backup-title">{text.title}</h2>
-        {typeof now === "string" ? (
-          <span class="dim">
-            {text[now]} <code>{now === "off" ? "--backup-url" : "/metrics"}</code>
-          </span>
+        {severity ? (
+          <span class={`badge severity-${severity}`}>{text.needsAttention}</span>
         ) : (
-          <span class={`badge backup-${now.state}`}>{text.states[now.state]}</span>
+          isOn && <span class="badge severity-notice">{text.on}</span>
+        )}
+        {typeof now === "string" && (
+          <span class="dim">
+            {text[now === "off" && isOn ? "elsewhere" : now]} <code>{now === "off" ? "--backup-url" : "/metrics"}</code>
+          </span>
         )}
         {typeof now === "object" && now.timeline > 0 && <span class="dim timeline">{text.timeline(now.timeline)}</span>}
       </header>
+      <Findings of={backupFindings.value} />
+      {typeof now === "string" && archived > 0 && (
+        <dl>
+          <Fact name={text.archived}>{words.value.revision(archived)}</Fact>
+        </dl>
+      )}
       {typeof now === "object" && <Details now={now} />}
     </section>
   );
@@ -36,18 +51,13 @@ function Details({ now }: { now: Status }) {
   );
   return (
     <>
-      {now.state === "failing" && (
-        <p class="message error" role="alert">
+      {now.causes.length > 0 && (
+        <p class="foot">
           {now.causes.map((cause) => text.causes[cause]).join(" ")} {text.seeLog(now.isArchiving)}
         </p>
       )}
-      {(now.state === "lagging" || now.state === "interrupted") && (
-        <p class="message warn" role="alert">
-          {text[now.state]} {text.seeLog(now.isArchiving)}
-        </p>
-      )}
-      {now.state === "starting" && <p class="foot dim">{text.starting}</p>}
-      {(now.gaps > 0 || now.state === "interrupted") && (
+      {!now.to && !backupFindings.value.length && <p class="foot">{now.from ? text.interrupted : text.starting}</p>}
+      {(now.gaps > 0 || (now.from && !now.to)) && (
         <p class="message warn">
           {text.gapsWhy} <code>cetera backup list URL</code>
         </p>

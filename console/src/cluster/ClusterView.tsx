@@ -1,6 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { fetchBackup } from "../api/backup";
-import { alarms, members, numbers, type Alarm, type Member, type Numbers } from "../api/cluster";
+import { members, numbers, type Member, type Numbers } from "../api/cluster";
+import { fetchHealth } from "../api/health";
 import { status } from "../api/server";
 import { count, perSecond, size } from "../text";
 import { reason } from "../ui/notice";
@@ -20,28 +21,25 @@ const SPANS = [600, 1800, 3600];
 export function ClusterView() {
   const { cluster } = words.value;
   const [all, setAll] = useState<Member[]>([]);
-  const [raised, setRaised] = useState<Alarm[]>([]);
   const [past, setPast] = useState<Numbers>({ every: 1, samples: [], progress: [], slowDisks: [] });
   const [error, setError] = useState<unknown>(undefined);
   const [asked, setAsked] = useState(0);
-  const [polls, setPolls] = useState(0);
   const leader = status.value?.leader;
 
   useEffect(() => {
     const abort = new AbortController();
     const ask = async () => {
       void fetchBackup();
-      setPolls((before) => before + 1);
       try {
         setAll(await members(abort.signal));
         setPast(await numbers(abort.signal));
-        setRaised(await alarms(abort.signal));
         setError(undefined);
       } catch (caught) {
         if (!abort.signal.aborted) setError(caught);
       }
     };
     void ask();
+    void fetchHealth();
     const timer = setInterval(() => {
       if (!document.hidden) void ask();
     }, POLL_MS);
@@ -60,12 +58,12 @@ export function ClusterView() {
   return (
     <main class="cluster">
       {error !== undefined && <p class="message error">{reason(error)}</p>}
-      <Health version={polls} />
+      <Health />
       <Members
         members={all}
         progress={progress}
         slowDisks={slowDisks}
-        alarms={raised}
+
         onChange={() => setAsked(asked + 1)}
       />
       <Maintenance />

@@ -1,24 +1,6 @@
+import { findings, health, verdict, type Finding } from "../api/health";
 import { plainText } from "../text";
-import { useLoaded } from "../ui/loaded";
 import { words } from "../words";
-
-/** The response of `/cetera/status`. The server writes the sentences, in English. */
-interface Status {
-  healthy: boolean;
-  quorum: boolean;
-  summary: string;
-  details: string[];
-  round_trips: { between: string[]; ms: number }[];
-}
-
-const TIMEOUT_MS = 10_000;
-
-async function fetchStatus(abort: AbortSignal): Promise<Status> {
-  const signal = AbortSignal.any([abort, AbortSignal.timeout(TIMEOUT_MS)]);
-  const response = await fetch("/cetera/status", { signal });
-  if (!response.ok) throw new Error(`HTTP ${response.status}`);
-  return (await response.json()) as Status;
-}
 
 /** Shows a sentence from the server, with the parts between backticks as code. */
 export const Sentence = ({ text }: { text: string }) =>
@@ -26,30 +8,41 @@ export const Sentence = ({ text }: { text: string }) =>
     .split("`")
     .map((part, at) => (at % 2 ? <code key={at}>{part}</code> : part));
 
-/** Shows the output of `cetera status`, and reloads it when `version` changes. */
-export function Health({ version }: { version: number }) {
+/** Lists findings with their severities. */
+export function Findings({ of }: { of: Finding[] }) {
+  if (of.length === 0) return null;
+  return (
+    <ul class="findings">
+      {of.map(({ code, severity, text }) => (
+        <li key={text}>
+          {severity && (
+            <span class={`badge severity-${severity}`} title={code}>
+              {words.value.health.severities[severity]}
+            </span>
+          )}
+          <span lang="en">
+            <Sentence text={text} />
+          </span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** Shows the verdict and the findings of `cetera status`. */
+export function Health() {
   const text = words.value.health;
-  const { value, error } = useLoaded(fetchStatus, version);
-  // An earlier response would be misleading once the member is unreachable.
-  const status = error === undefined ? value : undefined;
-  const state = status?.healthy ? "healthy" : status?.quorum ? "degraded" : "unavailable";
+  const status = health.value;
+  const state = verdict.value;
   return (
     <section class="card health" aria-labelledby="health-title">
       <header>
         <h2 id="health-title">{text.title}</h2>
-        {status && <span class={`badge health-${state}`}>{text[state]}</span>}
+        {state && <span class={`badge health-${state}`}>{text[state]}</span>}
         {status && <span lang="en">{plainText(status.summary)}</span>}
-        {error !== undefined && <span class="dim">{text.unknown}</span>}
+        {status === null && <span class="dim">{text.unknown}</span>}
       </header>
-      {status && status.details.length > 0 && (
-        <ul lang="en">
-          {status.details.map((detail) => (
-            <li key={detail}>
-              <Sentence text={detail} />
-            </li>
-          ))}
-        </ul>
-      )}
+      <Findings of={findings.value} />
       {status && status.round_trips.length > 0 && (
         <p class="round-trips">
           <span class="dim">{text.roundTrips}</span>

@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
-import { moveLeader, type Alarm, type Member, type Progress, type SlowDisk } from "../api/cluster";
+import { moveLeader, type Member, type Progress, type SlowDisk } from "../api/cluster";
+import { findings, health, type MemberHealth } from "../api/health";
 import { mayMaintain } from "../api/permissions";
 import { status } from "../api/server";
 import { count, hexId, plainText, size } from "../text";
@@ -10,12 +11,11 @@ interface Props {
   members: Member[];
   progress: Progress[];
   slowDisks: SlowDisk[];
-  alarms: Alarm[];
   onChange: () => void;
 }
 
-/** Lists the members with their roles and replication lag, and marks those with a slow disk. */
-export function Members({ members, progress, slowDisks, alarms, onChange }: Props) {
+/** Lists the members of the status, and adds their addresses, replication lag and disk latency. */
+export function Members({ members, progress, slowDisks, onChange }: Props) {
   const { cluster } = words.value;
   const [moving, setMoving] = useState<string | undefined>(undefined);
   const now = status.value;
@@ -23,6 +23,16 @@ export function Members({ members, progress, slowDisks, alarms, onChange }: Prop
   const tellsOthers = iLead && members.length > 1;
   const leader = members.find(({ id }) => id === now?.leader);
   const leaderUrl = leader?.clientUrls.find((url) => /^https?:/.test(url));
+  // The member list stands in if the status lacks the members.
+  const listed = members.map(({ id, name, isLearner }): MemberHealth => ({
+    id: hexId(id),
+    name,
+    role: id === now?.leader ? "leader" : isLearner ? "learner" : "voter",
+    state: "unknown",
+  }));
+  const rows = [...(health.value?.members ?? listed)].sort((a, b) =>
+    a.name.localeCompare(b.name, "en", { numeric: true }),
+  );
   const move = (to: string) => {
     setMoving(to);
     moveLeader(to)
@@ -36,77 +46,73 @@ export function Members({ members, progress, slowDisks, alarms, onChange }: Prop
     <section class="card members" aria-labelledby="members-title">
       <header>
         <h1 id="members-title">{cluster.members}</h1>
-        {now && (
-          <span class="dim">
-            {cluster.version(now.version)} ·{" "}
-            {cluster.stored(size(now.bytes), now.bytesMax > 0 ? size(now.bytesMax) : "")}
-          </span>
-        )}
+        {now && <span class="dim">{cluster.version(now.version)}</span>}
       </header>
-      {alarms.map((alarm) => (
-        <p class="message error" role="alert" key={`${alarm.member} ${alarm.kind}`}>
-          <strong>{alarm.kind}</strong>{" "}
-          {cluster.alarm(plainText(members.find(({ id }) => id === alarm.member)?.name ?? hexId(alarm.member)))}
-        </p>
-      ))}
-      <div class="table">
+      <div class="table" tabIndex={0}>
         <table>
           <thead>
             <tr>
               <th scope="col">{cluster.name}</th>
               <th scope="col">{cluster.role}</th>
+              <th scope="col">{cluster.state}</th>
+              <th scope="col">{cluster.size}</th>
               {tellsOthers && <th scope="col">{cluster.behind}</th>}
               <th scope="col">{cluster.address}</th>
               {mayMaintain.value && tellsOthers && <th scope="col">{cluster.actions}</th>}
             </tr>
           </thead>
           <tbody>
-            {members.map((member) => {
-              const leads = member.id === now?.leader;
-              const known = progress.find((each) => each.member === member.id);
-              const slow = slowDisks.find((disk) => disk.member === member.id);
+            {rows.map(({ id: hex, name, role, state, db_bytes: bytes, quota_bytes: quota }) => {
+              const id = BigInt(`0x${hex}`).toString();
+              const known = progress.find((each) => each.member === id);
+              const slow = slowDisks.find((disk) => disk.member === id);
+              const hasCondition = state !== "ok" && state !== "unknown";
+              // The status may describe a member's condition by its consequence, which is then the first finding.
+              const severity =
+                (findings.value.find(({ code }) => code === state) ?? findings.value[0])?.severity ?? "warning";
               return (
-                <tr key={member.id}>
+                <tr key={id}>
                   <th scope="row">
-                    <i
-                      class={`dot ${leads || member.id === now?.member || known?.isActive ? "" : known ? "gone" : "unknown"}`}
-                    />{" "}
-                    <bdi>{plainText(member.name) || hexId(member.id)}</bdi>
-                    {member.id === now?.member && <span class="dim"> {cluster.thisOne}</span>}
+                    <i class={`dot ${hasCondition ? severity : state}`} /> <bdi>{plainText(name) || hex}</bdi>
+                    {id === now?.member && <span class="dim"> {cluster.thisOne}</span>}
                     {slow && (
                       <>
                         {" "}
-                        <span class="badge slow-disk">{cluster.slowDisk(count(slow.latency), hexId(member.id))}</span>
+                        <span class="badge slow-disk">{cluster.slowDisk(count(slow.latency), hex)}</span>
                       </>
                     )}
                   </th>
                   <td>
-                    {leads ? (
+                    {role === "leader" ? (
                       <span class="badge leads">{cluster.leader}</span>
-                    ) : member.isLearner ? (
-                      cluster.learner
                     ) : (
-                      cluster.follower
+                      cluster[role === "voter" ? "follower" : role]
                     )}
                   </td>
+                  <td>
+                    {hasCondition ? (
+                      <span class={`badge severity-${severity}`}>{plainText(state)}</span>
+                    ) : (
+                      cluster.states[state]
+                    )}
+                  </td>
+                  <td>{typeof bytes === "number" ? size(bytes) + (quota ? ` / ${size(quota)}` : "") : "–"}</td>
                   {tellsOthers && (
                     <td>
-                      {!known
+                      {!known?.isActive
                         ? "–"
-                        : !known.isActive
-                          ? cluster.silent
-                          : known.inSnapshot
-                            ? cluster.inSnapshot
-                            : cluster.entries(count(known.behind))}
+                        : known.inSnapshot
+                          ? cluster.inSnapshot
+                          : cluster.entries(count(known.behind))}
                     </td>
                   )}
                   <td>
-                    <code>{plainText(member.clientUrls.join(" "))}</code>
+                    <code>{plainText(members.find((member) => member.id === id)?.clientUrls.join(" ") ?? "")}</code>
                   </td>
                   {mayMaintain.value && tellsOthers && (
                     <td>
-                      {!leads && !member.isLearner && (
-                        <button type="button" disabled={moving !== undefined} onClick={() => move(member.id)}>
+                      {role === "voter" && id !== now.member && (
+                        <button type="button" disabled={moving !== undefined} onClick={() => move(id)}>
                           {cluster.lead}
                         </button>
                       )}

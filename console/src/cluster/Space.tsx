@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
+import { spaceFindings } from "../api/health";
 import type { Child, Children } from "../api/keys";
 import { level } from "../api/readable";
 import { moment } from "../api/server";
@@ -9,6 +10,7 @@ import { plain, size } from "../text";
 import { KeyText } from "../ui/KeyText";
 import { reason } from "../ui/notice";
 import { words } from "../words";
+import { Findings } from "./Health";
 import { layOut, type Box } from "./treemap";
 
 /** The maximum number of boxes. The remaining entries share one more. */
@@ -78,6 +80,7 @@ export function Space() {
           </span>
         )}
       </header>
+      <Findings of={spaceFindings.value} />
       <nav class="way" aria-label={cluster.way}>
         {way.map((step, at) => (
           <button
