@@ -7,11 +7,12 @@
 mod manual;
 mod table;
 
+use cetera_proto::ceterapb::DiskStatus;
 use cetera_proto::etcdserverpb::AlarmType;
 
 pub use self::table::Condition;
-use crate::Published;
 use crate::freshness::Stale;
+use crate::{Published, limits};
 
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd, prost::Enumeration)]
 #[non_exhaustive]
@@ -27,6 +28,15 @@ impl Severity {
             Severity::Notice => "notice",
             Severity::Warning => "warning",
             Severity::Critical => "critical",
+        }
+    }
+
+    /// Returns the sentence that follows the verdict of a status with this many warnings.
+    pub fn count_warnings(count: usize) -> String {
+        match count {
+            0 => String::new(),
+            1 => " There is 1 warning.".to_owned(),
+            _ => format!(" There are {count} warnings."),
         }
     }
 }
@@ -148,6 +158,31 @@ impl Conditions {
         ];
         let found = groups.into_iter().filter_map(|group| group.iter().find(|(holds, _)| *holds)).map(|(_, it)| *it);
         Conditions::default().with(found).with(member.alarms.iter().map(|alarm| Condition::of_alarm(alarm.alarm)))
+    }
+
+    /// Returns the conditions that a member's messages show. `fastest_ms` is the sync latency of the fastest other
+    /// voter.
+    pub(crate) fn of_peer(disk: DiskStatus, is_fenced: bool, fastest_ms: Option<u32>, election_ms: u64) -> Conditions {
+        let latency_ms = u64::from(disk.latency_ms);
+        let is_outrun = fastest_ms.is_some_and(|ms| u64::from(ms) * limits::HANDOVER_FACTOR <= latency_ms);
+        let all = [
+            (is_fenced, Condition::Fenced),
+            (disk.is_full, Condition::DiskFull),
+            (is_outrun && latency_ms >= limits::STALL_ELECTIONS * election_ms, Condition::DiskStalled),
+            (latency_ms >= limits::request_timeout_ms(election_ms), Condition::DiskHung),
+            (disk.slow_ms > 0, Condition::DiskSlow),
+        ];
+        Conditions::default().with(all.into_iter().filter(|(holds, _)| *holds).map(|(_, it)| it))
+    }
+
+    /// See [`Row::is_unreliable`].
+    pub fn is_unreliable(self) -> bool {
+        self.any(|row| row.is_unreliable)
+    }
+
+    #[must_use]
+    pub fn without(self, condition: Condition) -> Conditions {
+        Conditions(self.0 & !(1 << condition as u8))
     }
 
     #[must_use]

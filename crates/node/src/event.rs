@@ -220,6 +220,8 @@ pub enum Rejection {
     BadLeaderTransferee,
     /// E: Unhealthy. This member's state is corrupt or has diverged, and it rejects requests until it is repaired.
     Corrupt,
+    /// E: Unhealthy. After the removal, the quorum would depend on an unreliable member. Nothing was logged.
+    WeakensQuorum,
 }
 
 /// The response to a ticket.

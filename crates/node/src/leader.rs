@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use cetera_proto::raftpb::ConfChange;
 use cetera_state::auth::Revocations;
 
 use crate::auto::learners::Attendance;
 use crate::busy::BusyMembers;
 use crate::commit_timer::CommitTimer;
-use crate::placement::{BriefLeaders, Placement};
+use crate::placement::{BriefLeaders, Duties, Placement};
 use crate::published::MemberProgress;
 
 #[derive(Default)]
@@ -23,10 +24,21 @@ pub(crate) struct Leader {
     pub(crate) transfer_streak: Option<u8>,
     /// See [`crate::Published::successors`].
     pub(crate) successors: Arc<Vec<u64>>,
+    /// The duties that another voter would perform in this leader's place, as of the last tick.
+    pub(crate) drops: Duties,
+    pub(crate) held_change: Option<HeldChange>,
     pub(crate) attendance: Attendance,
     pub(crate) busy_members: BusyMembers,
     pub(crate) revocations: Revocations,
     /// The other members' progress as of the last tick.
     pub(crate) progress: Arc<Vec<MemberProgress>>,
     pub(crate) commit_timer: CommitTimer,
+}
+
+/// A membership change that waits until enough members have synced the entry at `index`.
+pub(crate) struct HeldChange {
+    pub(crate) change: ConfChange,
+    pub(crate) term: u64,
+    pub(crate) index: u64,
+    pub(crate) deadline_ms: u64,
 }

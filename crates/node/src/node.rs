@@ -40,6 +40,7 @@ mod reads;
 mod stall;
 mod standing;
 mod transfer;
+mod vetting;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

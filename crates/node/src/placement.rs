@@ -1,12 +1,13 @@
 //! Decides which voter should lead.
 //!
-//! Voters rank by how many voters they reach, then by `--leader-priority`, then by their expected commit latency. A
-//! sick member has no priority. The leader hands over only for a clear [`Reason`] that lasts, and waits longer each
-//! time that leadership moves again soon after it has moved.
+//! Voters rank by how many voters they reach, then by their health, their [`Duties`], their `--leader-priority` and
+//! their expected commit latency. A sick member has no priority. The leader hands over only for a clear [`Reason`] that
+//! lasts, and waits longer each time that leadership moves again soon after it has moved.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::conditions::{Condition, Conditions};
 use crate::limits;
 use crate::topology::is_clearly_faster;
 
@@ -24,6 +25,17 @@ pub enum Reason {
     Latency { own_ms: u64, successor_ms: u64 },
     #[error("this member's heartbeats reach a quorum, but its log entries do not")]
     Stalled,
+    #[error("another member has a backup or compaction flag that this one lacks")]
+    Duty,
+}
+
+/// The work that only a leader does, and only if it has the flags. The order makes backups count for more.
+#[derive(Copy, Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Duties {
+    /// `--backup-url`.
+    pub backup: bool,
+    /// `--auto-compaction-retention`.
+    pub compaction: bool,
 }
 
 /// What the leader knows about a voter, or about itself.
@@ -36,20 +48,26 @@ pub(crate) struct Candidate {
     pub(crate) commit_ms: Option<u64>,
     /// The current sync latency.
     pub(crate) disk_ms: u64,
-    pub(crate) is_slow: bool,
-    pub(crate) is_hung: bool,
-    pub(crate) is_full: bool,
+    pub(crate) conditions: Conditions,
+    /// The duties that it is known to lack, although another voter has them.
+    pub(crate) drops: Duties,
+    /// False for etcd and older releases.
+    pub(crate) has_known_duties: bool,
     /// Whether it keeps up with the log and would win an election quickly. Writes wait until it has won.
     pub(crate) is_ready: bool,
 }
 
 impl Candidate {
     fn is_healthy(&self) -> bool {
-        !self.is_slow && !self.is_hung && !self.is_full
+        !self.conditions.any(|row| row.degrades)
     }
 
-    fn standing(&self) -> (Option<usize>, Option<i64>) {
-        (self.reach, self.is_healthy().then_some(self.priority))
+    pub(crate) fn is_hung(&self) -> bool {
+        self.conditions.contains(Condition::DiskStalled)
+    }
+
+    fn standing(&self) -> impl Ord + use<> {
+        (self.reach, self.is_healthy(), Reverse(self.drops), self.is_healthy().then_some(self.priority))
     }
 
     /// Returns a key by which the best leader is the greatest.
@@ -79,14 +97,20 @@ pub(crate) struct Rules {
 
 /// Returns why `leader` should hand over to `other`, if it should.
 fn reason(leader: &Candidate, other: &Candidate, is_pinned: bool, rules: Rules) -> Option<Reason> {
-    let is_slow = rules.yields_on_stall && leader.is_slow && leader.disk_ms >= limits::SLOW_SYNC_MS;
+    let is_slow = rules.yields_on_stall
+        && leader.conditions.contains(Condition::DiskSlow)
+        && leader.disk_ms >= limits::SLOW_SYNC_MS;
     // A slow leader still commits at the speed of its followers, which is better than cutting a member off.
-    let may_cut_off = other.reach.is_some() && other.reach < leader.reach && !leader.is_hung;
+    let may_cut_off = other.reach.is_some() && other.reach < leader.reach && !leader.is_hung();
     if is_slow && !may_cut_off && other.disk_ms * limits::HANDOVER_FACTOR <= leader.disk_ms {
         Some(Reason::Disk)
     } else if other.reach > leader.reach {
-        (!other.is_hung && !other.is_full).then_some(Reason::Reach)
+        (!other.conditions.is_unreliable()).then_some(Reason::Reach)
     } else if other.reach < leader.reach || is_pinned || !other.is_healthy() {
+        None
+    } else if other.has_known_duties && other.drops < leader.drops {
+        Some(Reason::Duty)
+    } else if other.drops > leader.drops && !leader.conditions.is_unreliable() {
         None
     } else if other.priority > leader.priority {
         Some(Reason::Priority)
@@ -95,7 +119,7 @@ fn reason(leader: &Candidate, other: &Candidate, is_pinned: bool, rules: Rules) 
     }
 }
 
-/// An operator's choice of leader, which overrides priorities and latencies until the leader's situation worsens.
+/// An operator's choice of leader, which overrides duties, priorities and latencies until its situation worsens.
 #[derive(Debug, Default)]
 pub(crate) struct Pin {
     /// The voters that the leader has reached since it was chosen.
@@ -195,10 +219,14 @@ impl Placement {
         let retry_ms = self.attempted_ms + limits::HANDOVER_RETRY_MS * ((1 << self.attempts.min(6)) - 1);
         let is_due = match reason {
             Reason::Disk => {
-                let elections = if leader.is_hung { limits::STALL_ELECTIONS } else { limits::HANDOVER_ELECTIONS };
+                let elections = if leader.is_hung() { limits::STALL_ELECTIONS } else { limits::HANDOVER_ELECTIONS };
                 now_ms >= self.since_ms.max(self.attempted_ms) + elections * rules.election_ms
             }
             Reason::Reach | Reason::Stalled => has_lasted && now_ms >= retry_ms,
+            // The duty is not performed meanwhile, so a long streak must not postpone this.
+            Reason::Duty => {
+                has_lasted && now_ms >= retry_ms.max(self.tenure_end_ms().min(self.since_ms + 2 * limits::TENURE_MS))
+            }
             Reason::Priority | Reason::Latency { .. } => has_lasted && now_ms >= retry_ms.max(self.tenure_end_ms()),
         };
         is_due.then_some((successor.member, reason))

@@ -61,6 +61,7 @@ use crate::history::HistoryFile;
 use crate::history::bootstrap;
 use crate::limits;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
+use crate::placement::Duties;
 use crate::replay::{Unannotated, decode, each_logged, replay_entry};
 use crate::retention::{Minimums, Unarchived};
 use crate::snapshot::SnapshotReceiver;
@@ -90,6 +91,9 @@ pub struct Start {
     pub yields_on_stall: bool,
     /// See [`NodeConfig::leader_priority`].
     pub leader_priority: i64,
+    pub duties: Duties,
+    /// See [`NodeConfig::strict_reconfig_check`].
+    pub strict_reconfig_check: bool,
     pub joins: Policy,
     /// See [`limits::backlog_bytes`].
     pub backlog_bytes: usize,
@@ -140,6 +144,8 @@ impl Default for Start {
             pre_vote: true,
             yields_on_stall: true,
             leader_priority: 0,
+            duties: Duties::default(),
+            strict_reconfig_check: true,
             joins: Policy::default(),
             backlog_bytes: limits::backlog_bytes(usize::MAX),
             nonce: 0,
@@ -383,6 +389,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         backlog_bytes: start.backlog_bytes,
         yields_on_stall: start.yields_on_stall,
         leader_priority: start.leader_priority,
+        duties: start.duties,
+        strict_reconfig_check: start.strict_reconfig_check,
         joins: start.joins,
         quota_bytes: start.quota_bytes,
     };

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use cetera_proto::ceterapb::{Link, Pong, link::State};
 
 use crate::limits;
+use crate::placement::Duties;
 
 /// The voters, each with its own description if one is available.
 #[derive(Debug)]
@@ -25,6 +26,14 @@ pub(crate) fn quorum_latency(mut latencies: Vec<u64>, voters: usize) -> Option<u
 impl Topology {
     pub(crate) fn of(&self, voter: u64) -> Option<&Pong> {
         self.0.get(&voter)?.as_ref()
+    }
+
+    /// Returns the duties that `voter` is known to lack, and another is known to have.
+    pub(crate) fn dropped_by(&self, voter: u64) -> Duties {
+        let lacks = |has: fn(&Pong) -> Option<bool>| {
+            self.of(voter).and_then(has) == Some(false) && self.0.values().flatten().any(|it| has(it) == Some(true))
+        };
+        Duties { backup: lacks(|pong| pong.has_backup), compaction: lacks(|pong| pong.has_compaction) }
     }
 
     /// Returns the views that both ends have of a link.
@@ -73,7 +82,8 @@ impl Topology {
     /// Returns whether `one` campaigns before `other` after the leader has exited. The order assumes that the leader
     /// will return. A longer election timeout is how etcd's operators keep a member from leading.
     pub(crate) fn campaigns_before(&self, one: u64, other: u64) -> bool {
-        let preference = |voter| self.of(voter).map(|pong| (Reverse(pong.priority), pong.election_ms));
+        let preference =
+            |voter| self.of(voter).map(|pong| (self.dropped_by(voter), Reverse(pong.priority), pong.election_ms));
         let commit_ms =
             |leader| self.latency_over(leader, self.0.keys().copied(), |voter| self.round_trip_ms(leader, voter));
         let by_preference = preference(one).zip(preference(other)).map_or(Ordering::Equal, |(one, it)| one.cmp(&it));

@@ -498,6 +498,12 @@ pub struct Pong {
     /// The sender's links to the voters and to the receiver.
     #[prost(message, repeated, tag = "5")]
     pub links: ::prost::alloc::vec::Vec<Link>,
+    /// Whether the sender would back up as the leader. Older releases omit this and the next field.
+    #[prost(bool, optional, tag = "6")]
+    pub has_backup: ::core::option::Option<bool>,
+    /// Whether it would compact automatically.
+    #[prost(bool, optional, tag = "7")]
+    pub has_compaction: ::core::option::Option<bool>,
 }
 /// One member's view of its link to another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

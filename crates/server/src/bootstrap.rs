@@ -157,6 +157,8 @@ pub(crate) fn start_with(
         pre_vote: config.pre_vote,
         yields_on_stall: config.stalled_leader_steps_down,
         leader_priority: config.leader_priority(),
+        duties: cetera_node::Duties { backup: config.backup.is_some(), compaction: config.auto_compaction.is_some() },
+        strict_reconfig_check: config.strict_reconfig_check,
         joins: Policy {
             is_auto: config.is_auto(),
             token: Policy::hash_token(&config.initial_cluster_token),

@@ -130,6 +130,7 @@ impl From<Rejection> for Error {
             Rejection::BadLeaderTransferee => Error::BadLeaderTransferee,
             // Another member can serve the request, and clients fail over on this error.
             Rejection::Corrupt => Error::Unhealthy,
+            Rejection::WeakensQuorum => Error::Unhealthy,
         }
     }
 }

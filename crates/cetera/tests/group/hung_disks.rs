@@ -171,3 +171,31 @@ fn a_member_is_not_ready_while_only_its_disk_is_full() {
     wait::until("the member to be ready again", || readiness(&cluster[0]) == "ok\n");
     assert_eq!(cluster[0].value("key"), "value");
 }
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_shrink_does_not_keep_a_member_whose_disk_hangs_or_is_the_only_full_one() {
+    let cluster = start(&["one", "two", "three"]);
+    let leader = cluster.leader();
+    let (healthy, sick) = (&cluster[leader], &cluster[(leader + 1) % 3]);
+    let keep = format!("--keep={},{}", healthy.name(), sick.name());
+    let await_refusal = |reason: &str| {
+        wait::until(reason, || {
+            let output = ctl_command(healthy, &["member", "shrink", &keep, "--timeout=0s"]).output().expect("it runs");
+            assert!(!output.status.success(), "{output:?}");
+            String::from_utf8_lossy(&output.stderr).contains(&format!("{} is not healthy. {reason}", sick.name()))
+        });
+    };
+    delay_disk(sick, HANG);
+    // The fault takes effect asynchronously.
+    wait::until("the disk to hang", || readiness(sick).contains("this member's disk hangs"));
+    await_refusal("Its disk hangs");
+    let fill = |member: &Member| {
+        set_faults(member, "sync_delay_us 0\nwrite_delay_us 0\nno_free_space 1\n");
+        wait::until("a full disk", || page(member, "/health").contains("DISK FULL"));
+    };
+    fill(sick);
+    await_refusal("Its disk is nearly full");
+    cluster.iter().for_each(fill);
+    healthy.ok(&["member", "shrink", &keep]);
+}

@@ -46,6 +46,7 @@ requests! {
     Compact: pb::CompactionRequest => pb::CompactionResponse, write;
     Folders: FoldersRequest => FoldersResponse, read;
     Top: ceterapb::TopRequest => ceterapb::TopResponse, read;
+    Numbers: ceterapb::NumbersRequest => ceterapb::NumbersResponse, read;
     LimitList: ceterapb::LimitListRequest => ceterapb::LimitListResponse, read;
     LimitSet: ceterapb::LimitSetRequest => ceterapb::LimitSetResponse, write;
     LimitRemove: ceterapb::LimitRemoveRequest => ceterapb::LimitRemoveResponse, write;

@@ -142,7 +142,12 @@ impl Attendance {
 
     /// Returns the change that is due after a round. If `keeps_urls` is set, a peer URL could not be admitted again, so
     /// the last learner that holds it stays.
-    pub(crate) fn next_action(&self, members: &[Member], keeps_urls: bool) -> Option<Action> {
+    pub(crate) fn next_action(
+        &self,
+        members: &[Member],
+        keeps_urls: bool,
+        is_fit: impl Fn(u64) -> bool,
+    ) -> Option<Action> {
         let is_ours = |id| !is_injected(Bug::LearnerForgotten) || self.added.contains(&id);
         let learners = members.iter().filter(|it| it.is_learner && is_ours(it.id));
         learners.filter(|it| is_automatic(it.id) || is_pending(it)).find_map(|learner| {
@@ -150,7 +155,7 @@ impl Attendance {
             let shares_url = |it: &Member| it.id != learner.id && overlap(&claimed_urls(it), &claimed_urls(learner));
             // The successor of an operator's learner would return as a voter.
             let may_return = !keeps_urls && is_automatic(learner.id);
-            if current >= PROMOTION_ROUNDS && !is_replica(learner) {
+            if current >= PROMOTION_ROUNDS && !is_replica(learner) && is_fit(learner.id) {
                 Some(Action::Promote(learner.id))
             } else if silent >= ABANDONED_ROUNDS && (may_return || members.iter().any(shares_url)) {
                 Some(Action::Remove(learner.id))

@@ -143,6 +143,9 @@ pub struct Report {
     /// The last revision that it knows to be in the backup. The shell sets this.
     #[prost(int64, optional, tag = "44")]
     pub archived_revision: Option<i64>,
+    /// Whether it has `--auto-compaction-retention`.
+    #[prost(bool, optional, tag = "45")]
+    pub has_compaction: Option<bool>,
 }
 
 /// The widest scope in which a member listens without TLS.
@@ -182,6 +185,9 @@ pub struct Listed {
     /// Whether it is catching up, but its lag is growing or the leader had to discard log entries that it needed.
     #[prost(bool, tag = "10")]
     pub is_outpaced: bool,
+    /// The codes of the conditions that the leader knows it to have.
+    #[prost(string, repeated, tag = "11")]
+    pub codes: Vec<String>,
 }
 
 /// The reason that a peer URL returned no report.
@@ -232,6 +238,8 @@ impl Report {
             (self.is_stopped, Condition::Outdated),
             (self.is_fenced, Condition::Fenced),
             (self.has_unfit_disk, Condition::DiskStalled),
+            // Those releases tell a disk that hangs from a full one only in these words.
+            (self.problem.starts_with("Its disk hangs"), Condition::DiskHung),
         ];
         let inferred = inferred.into_iter().filter(|(holds, _)| *holds && self.findings.is_empty());
         Conditions::default().with(self.findings.iter().filter_map(Finding::condition)).with(inferred.map(|(_, it)| it))
@@ -291,6 +299,10 @@ impl Report {
 }
 
 impl Listed {
+    pub fn conditions(&self) -> Conditions {
+        Conditions::default().with(self.codes.iter().filter_map(|code| Condition::of_code(code)))
+    }
+
     pub fn of(member: &Member) -> Listed {
         Listed {
             id: member.id,

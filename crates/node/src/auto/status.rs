@@ -93,7 +93,9 @@ impl Status {
             let (summary, findings) = without_quorum(&reports, survey);
             let members = view.unwrap_or(own).members.iter().map(|member| {
                 let report = related.iter().copied().find(|report| report.member_id == member.id);
-                MemberStatus::of(member, 0, report, &report.map(Report::problems).unwrap_or_default())
+                let is_down = member.is_disconnected && survey.of(&member.peer_urls) == Err(Silence::Unreachable);
+                let down = || is_down.then(|| about(Condition::MemberDown, member)).into_iter().collect();
+                MemberStatus::of(member, 0, report, &report.map_or_else(down, Report::problems))
             });
             Status {
                 summary,
@@ -106,11 +108,8 @@ impl Status {
         status.members.sort_by(|one, other| one.name.cmp(&other.name));
         status.findings.sort_by_key(|finding| Reverse((finding.severity, finding.degrades)));
         status.details = status.findings.iter().map(|finding| finding.text.clone()).collect();
-        status.summary += &match status.findings.iter().filter(|it| it.severity() == Severity::Warning).count() {
-            0 => String::new(),
-            1 => " There is 1 warning.".to_owned(),
-            count => format!(" There are {count} warnings."),
-        };
+        let warnings = status.findings.iter().filter(|it| it.severity() == Severity::Warning);
+        status.summary += &Severity::count_warnings(warnings.count());
         status
     }
 
@@ -140,14 +139,14 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
             || report_of(member).map_or_else(|| is_only_connected(view, member, survey), |report| report.leader != 0);
         member.is_current = member.is_active;
     }
-    let conditions_of = |member: &Listed| report_of(member).map(|report| report.conditions()).unwrap_or_default();
+    // The leader also knows the disks of members that run an older release, or did not respond.
+    let conditions_of = |member: &Listed| match report_of(member) {
+        Some(report) => report.conditions().with(member.conditions().iter().filter(|_| report.db_bytes.is_none())),
+        None => member.conditions(),
+    };
     let voters = members.iter().filter(|member| !member.is_learner);
     // The leader stays in contact with a voter whose disk hangs.
-    let acknowledges = |voter: &&Listed| {
-        let conditions = conditions_of(voter);
-        let may_hang = conditions.contains(Condition::DiskStalled) && !voter.is_current;
-        voter.is_active && !conditions.any(|row| row.is_silent) && !may_hang
-    };
+    let acknowledges = |voter: &&Listed| voter.is_active && !conditions_of(voter).any(|row| row.is_silent);
     let (up, total) = (voters.clone().filter(|voter| voter.is_current).count(), voters.clone().count());
     if voters.filter(acknowledges).count() <= total / 2 {
         return None;
@@ -156,6 +155,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     let mut findings: Vec<_> = alarms.map(|alarm| Finding::new(alarm, alarm.row().text())).collect();
     let is_outsider = |it: &&&Report| !it.shares_history(view) || view.member(it.member_id).is_none();
     let mut lines = Vec::new();
+    let voting: Vec<&Report> = members.iter().filter(|it| !it.is_learner).filter_map(report_of).copied().collect();
     for member in &members {
         let report = report_of(member).copied();
         let mut found = report.map(Report::problems).unwrap_or_default();
@@ -167,6 +167,9 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
         let lacks_link = reports.iter().any(|it| it.member(member.id).is_some_and(|it| it.is_disconnected));
         if member.is_active && is_unchecked && !(lacks_link && member.is_current && !member.is_learner) {
             found.push(about(Condition::MemberUnchecked, member));
+        }
+        if let Some(report) = report.filter(|_| !member.is_replica()) {
+            found.extend(describe_flags(member, report, member.id == view.leader, &voting));
         }
         lines.push(MemberStatus::of(member, view.leader, report, &found));
         // The process that now has a lost member's address is described below.
@@ -200,9 +203,6 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     findings.extend(reports.iter().filter(is_outsider).map(|report| describe_outsider(report, view, &members)));
     for learner in members.iter().filter(|it| it.is_learner && it.is_current && !is_automatic(it.id)) {
         findings.push(about(if learner.is_replica() { Condition::Replica } else { Condition::Learner }, learner));
-    }
-    for report in members.iter().filter(|member| !member.is_replica()).filter_map(report_of) {
-        findings.extend(describe_flags(report, reports));
     }
     let reported: Vec<_> = members.iter().map(|member| (member, report_of(member).copied())).collect();
     let compression = compression::describe(&reported, view.is_migrating).into_iter();
@@ -239,15 +239,30 @@ fn about(condition: Condition, member: &Listed) -> Finding {
     Finding::about(condition, &member.label(), member.id)
 }
 
-fn describe_flags(report: &Report, reports: &[&Report]) -> Option<Finding> {
-    let lack = if report.has_backup == Some(false) && reports.iter().any(|it| it.has_backup == Some(true)) {
-        "--backup-url, so nothing is archived while it leads"
-    } else if report.has_auto_restore == Some(false) && reports.iter().any(|it| it.has_auto_restore == Some(true)) {
-        "--backup-auto-restore, so no member would restore the backup"
-    } else {
-        return None;
-    };
-    Some(Finding::new(Condition::FlagsDiffer, format!("{} lacks {lack}.", report.label())))
+/// Describes the flags that a member lacks and one of `voters` has.
+fn describe_flags(member: &Listed, report: &Report, leads: bool, voters: &[&Report]) -> Vec<Finding> {
+    let lacks =
+        |has: fn(&Report) -> Option<bool>| has(report) == Some(false) && voters.iter().any(|it| has(it) == Some(true));
+    let differs = |text: &str| Finding::new(Condition::FlagsDiffer, format!("{} lacks {text}", report.label()));
+    // Older releases neither announce their duties nor consider those of others.
+    let is_avoided = voters.iter().all(|it| it.has_compaction.is_some());
+    let placement = if is_avoided { " Leader placement avoids it." } else { "" };
+    let (lacks_backup, mut findings) = (lacks(|it| it.has_backup), Vec::new());
+    for (is_lacking, stopped, flag, done) in [
+        (lacks_backup, Condition::BackupStopped, "--backup-url", "archived"),
+        (lacks(|it| it.has_compaction), Condition::CompactionStopped, "--auto-compaction-retention", "compacted"),
+    ] {
+        // The leader also remembers the flags of voters that are down.
+        if leads && (is_lacking || report.conditions().contains(stopped)) {
+            findings.push(about(stopped, member));
+        } else if is_lacking {
+            findings.push(differs(&format!("{flag}, so nothing is {done} while it leads.{placement}")));
+        }
+    }
+    if !lacks_backup && lacks(|it| it.has_auto_restore) {
+        findings.push(differs("--backup-auto-restore, so no member would restore the backup."));
+    }
+    findings
 }
 
 /// Returns whether `member` did not respond to the survey, although `view` has working connections with it.
@@ -455,6 +470,8 @@ mod tests {
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
             (vec![member(1, 1), unfit(2), member(3, 1)], true, "cannot survive the failure"),
             (vec![archiving(1, true), archiving(2, false), member(3, 1)], true, "m2 lacks --backup-url"),
+            (vec![archiving(1, false), archiving(2, true), member(3, 1)], true, "backup_stopped"),
+            (vec![member(1, 1), archiving(2, true), member(3, 1)], true, "is healthy"),
             (vec![alone(2)], false, "needs 2 of its 3"),
             (vec![member(1, 2)], true, "check the peer certificates"),
             (vec![Report { archived_index: 9, ..alone(0) }], false, "restore the continuous backup"),

@@ -250,8 +250,8 @@ fn a_pending_learner_keeps_its_url() {
         let leader = Leader::new(Member { id, peer_urls: pending_urls(id, &member(2).peer_urls), ..member(2) });
         leader.assert_decides(POLICY, true, &request("m2", "http://m2"), "Update(");
         leader.assert_decides(POLICY, true, &request("m2", "http://new"), "Another process");
-        assert_eq!(leader.2.next_action(&leader.0.list(), false), is_abandoned.then_some(Action::Remove(id)));
-        assert_eq!(leader.2.next_action(&leader.0.list(), true), None);
+        assert_eq!(leader.2.next_action(&leader.0.list(), false, |_| true), is_abandoned.then_some(Action::Remove(id)));
+        assert_eq!(leader.2.next_action(&leader.0.list(), true, |_| true), None);
     }
 }
 

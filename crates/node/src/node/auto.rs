@@ -27,6 +27,7 @@ impl Node {
             member.is_active = progress.is_none_or(|progress| progress.is_active);
             member.is_current = progress.is_none_or(|progress| self.as_leader.attendance.is_current(progress))
                 && !self.health.is_known_fenced(member.id);
+            member.codes = self.conditions_of(member.id).iter().map(|it| it.code().to_owned()).collect();
             member.is_outpaced = !member.is_current && self.as_leader.attendance.is_outpaced(member.id);
         }
         for member in members.iter_mut().filter(|member| self.links.answers(member.id)) {
@@ -72,6 +73,7 @@ impl Node {
             has_unfit_disk: self.disks.is_full || self.disks.is_stalled,
             is_lost: self.disks.loss.is_some(),
             knows_replicas: true,
+            has_compaction: Some(self.config.duties.compaction),
             compression: Some(CompressionReport::of(&self.format.compression, allows_compression(&self.state))),
             db_bytes: Some(db_bytes(&self.state)),
             quota_bytes: self.config.quota_bytes,
@@ -133,7 +135,9 @@ impl Node {
         attendance.sample(&self.as_leader.progress, self.group.committed(), |id| self.health.is_known_fenced(id));
         let Policy { is_auto, verifies_peers, .. } = self.config.joins;
         let keeps_urls = !is_auto || self.state.auth_view().is_enabled() && !verifies_peers;
-        if let Some(action) = attendance.next_action(&self.state.members(), keeps_urls)
+        let members = self.state.members();
+        let is_fit = |id| !self.conditions_of(id).is_unreliable();
+        if let Some(action) = self.as_leader.attendance.next_action(&members, keeps_urls, is_fit)
             && self.check_automatic_changes(false).is_ok()
         {
             self.propose_action(&action, effects);
@@ -168,7 +172,7 @@ impl Node {
             ));
         }
         let is_able = self.has_quorum() && !self.health.is_fenced() && self.group.takes_proposals();
-        if is_able && self.group.takes_changes() { Ok(()) } else { Err(JoinReply::in_progress()) }
+        if is_able && self.takes_changes() { Ok(()) } else { Err(JoinReply::in_progress()) }
     }
 
     fn propose_action(&mut self, action: &Action, effects: &mut Effects) {
@@ -186,7 +190,7 @@ impl Node {
             let request = InternalRaftRequest { cluster_member_attr_set: Some(naming.into()), ..Default::default() };
             let _ = self.group.propose([self.proposals.own_request(request).1]);
         } else if let Some(change) = action.entry(self.proposals.own_request_id()) {
-            let _ = self.group.propose_conf_change(&change);
+            let _ = self.submit_change(&change);
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::auto::Policy;
 use crate::format::Format;
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
+use crate::placement::Duties;
 use crate::retention::{Minimums, Unarchived};
 use crate::standing::Evidence;
 
@@ -38,6 +39,9 @@ pub struct NodeConfig {
     pub yields_on_stall: bool,
     /// `--leader-priority`.
     pub leader_priority: i64,
+    pub duties: Duties,
+    /// `--strict-reconfig-check`.
+    pub strict_reconfig_check: bool,
     pub joins: Policy,
     /// The store size at which writes are rejected.
     pub quota_bytes: Option<u64>,

@@ -55,6 +55,8 @@ impl Node {
             sent_ms: 0,
             priority: if is_sick { priority.min(0) } else { priority },
             election_ms: self.config.election_ms,
+            has_backup: Some(self.config.duties.backup),
+            has_compaction: Some(self.config.duties.compaction),
             sync_ms: self.links.sync_ms(),
             links: listed.map(|member| self.links.to(member.id)).collect(),
         }

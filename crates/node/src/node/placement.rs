@@ -10,9 +10,10 @@ use cetera_proto::ceterapb::{DiskStatus, link};
 use cetera_proto::raftpb;
 
 use super::Node;
+use crate::conditions::Conditions;
 use crate::event::Effects;
 use crate::limits;
-use crate::placement::{Candidate, Pin, Placement, Reason, Rules};
+use crate::placement::{Candidate, Duties, Pin, Placement, Reason, Rules};
 use crate::published::MemberProgress;
 use crate::topology::{Topology, quorum_latency};
 
@@ -20,6 +21,7 @@ impl Node {
     /// Transfers leadership if another voter should lead. Called on every tick.
     pub(super) fn place_leader(&mut self, effects: &mut Effects) {
         if !self.leads() || self.group.is_sole_voter() {
+            self.as_leader.drops = Duties::default();
             return self.name_successors(&[]);
         }
         let (own, now_ms) = (self.config.member_id, self.now_ms);
@@ -27,6 +29,7 @@ impl Node {
             let streak = self.as_leader.predecessors.streak(now_ms);
             self.as_leader.placement = Placement::new(self.group.term(), streak, self.leader_since_ms);
         }
+        self.as_leader.drops = self.topology(|_| true).dropped_by(own);
         let topology = self.topology(|voter| self.links.answers(voter));
         let mut voters = self.progress();
         voters.retain(|it| it.is_active && !it.is_learner);
@@ -55,7 +58,7 @@ impl Node {
     fn abdicate(&mut self, others: &[Candidate], voters: &[MemberProgress], effects: &mut Effects) {
         let half = self.state.conf_state().voters.len() / 2;
         let matched = |member| voters.iter().find(|voter| voter.member == member).map(|voter| voter.matched);
-        let able = others.iter().filter(|other| other.reach > Some(half) && !other.is_hung);
+        let able = others.iter().filter(|other| other.reach > Some(half) && !other.is_hung());
         if let Some(successor) = able.max_by_key(|other| (matched(other.member), other.rank())) {
             self.group.abdicate(successor.member);
             self.note_handover(successor.member, Reason::Stalled, effects);
@@ -104,9 +107,10 @@ impl Node {
             priority: pong.map_or(0, |pong| pong.priority),
             commit_ms: topology.commit_ms(member),
             disk_ms,
-            is_slow: disk.slow_ms > 0,
-            is_hung: disk_ms >= limits::STALL_ELECTIONS * self.config.election_ms,
-            is_full: disk.is_full,
+            // A stalled disk makes a poor leader even if no other is faster. Fenced voters are not candidates.
+            conditions: Conditions::of_peer(disk, false, Some(0), self.config.election_ms),
+            drops: topology.dropped_by(member),
+            has_known_duties: pong.is_some_and(|pong| pong.has_backup.is_some()),
             is_ready: false,
         }
     }

@@ -10,6 +10,7 @@ use cetera_state::ApplyError;
 use prost::Message as _;
 
 use super::{Mode, Node};
+use crate::conditions::Condition;
 use crate::event::{Change, Effects, Rejection, Reply};
 use crate::limits;
 use crate::replies::reject_all;
@@ -19,6 +20,7 @@ impl Node {
     pub(super) fn propose(&mut self, effects: &mut Effects) {
         self.admit_proposals(effects);
         self.proposals.drop_withdrawn();
+        self.review_held_change(effects);
         let is_ready = self.mode == Mode::Running && self.peers.history().is_decided();
         if !is_ready || self.as_leader.is_unconfirmed || !self.group.takes_proposals() || self.leader_is_gone() {
             return;
@@ -71,13 +73,17 @@ impl Node {
         };
         if let Some(data) = change
             && let Ok(change) = raftpb::ConfChange::decode(data.clone())
-            && (!self.group.takes_changes() || self.strands(&change))
         {
-            // Do not reject a duplicate of the change that is in progress.
-            if !self.group.is_in_progress(data) {
-                self.reject_change(change.id, effects);
+            let is_refused = !self.takes_changes() || self.strands(&change) || self.weakens_quorum(&change);
+            if is_refused || self.must_hold(&change) {
+                // Do not reject a duplicate of the change that is in progress.
+                let is_held = self.as_leader.held_change.as_ref().is_some_and(|held| held.change == change);
+                if !is_held && !self.group.is_in_progress(data) && (is_refused || self.submit_change(&change).is_err())
+                {
+                    self.reject_change(change.id, effects);
+                }
+                return;
             }
-            return;
         }
         let requests = message.entries.iter_mut().filter(|entry| entry.r#type() == raftpb::EntryType::EntryNormal);
         self.screen(requests.map(|entry| &mut entry.data));
@@ -98,18 +104,16 @@ impl Node {
 
     /// Returns whether, as far as this leader knows, the change removes the last unfenced voter, which the others need
     /// for their repair.
-    fn strands(&self, change: &raftpb::ConfChange) -> bool {
+    pub(super) fn strands(&self, change: &raftpb::ConfChange) -> bool {
         let removes = change.r#type() == raftpb::ConfChangeType::ConfChangeRemoveNode;
-        let is_fenced = |voter: u64| {
-            if voter == self.config.member_id { self.health.is_fenced() } else { self.health.is_known_fenced(voter) }
-        };
+        let is_fenced = |voter| self.conditions_of(voter).contains(Condition::Fenced);
         let mut rest = self.state.conf_state().voters.into_iter().filter(|voter| *voter != change.node_id).peekable();
         removes && self.leads() && rest.peek().is_some() && rest.all(is_fenced)
     }
 
     /// Broadcasts the rejection of a change, because its sender may not be its proposer. Only the proposer waits for
     /// its ID.
-    fn reject_change(&mut self, id: u64, effects: &mut Effects) {
+    pub(super) fn reject_change(&mut self, id: u64, effects: &mut Effects) {
         self.on_change_rejected(id, effects);
         let others = self.state.members();
         for other in others.iter().filter(|member| member.id != self.config.member_id) {
@@ -150,7 +154,10 @@ impl Node {
         if self.strands(&change) {
             return reject_all([ticket], Rejection::ChangeInProgress, &mut effects.replies);
         }
-        match self.group.propose_conf_change(&change) {
+        if self.weakens_quorum(&change) {
+            return reject_all([ticket], Rejection::WeakensQuorum, &mut effects.replies);
+        }
+        match self.submit_change(&change) {
             Ok(ConfProposal::Accepted) => {
                 let term = self.group.term();
                 self.proposals.proposed_change(change.id, ticket, change.context.len(), deadline_ms, term);
@@ -160,7 +167,7 @@ impl Node {
         }
     }
 
-    /// Checks that the member is a learner with nearly all of the leader's durable log (C-6).
+    /// Checks that the member is a reliable learner with nearly all of the leader's durable log (C-6).
     fn may_promote(&self, member: u64) -> Result<(), Reply> {
         if !self.leads() {
             return Err(Reply::Rejected(Rejection::NotLeader));
@@ -174,7 +181,11 @@ impl Node {
             return Err(Reply::Changed { result: Err(ApplyError::MemberNotFound), members: self.state.members() });
         };
         let ours = matched(self.config.member_id).unwrap_or_default();
-        if is_ready(theirs, ours) { Ok(()) } else { Err(Reply::Rejected(Rejection::LearnerNotReady)) }
+        if is_ready(theirs, ours) && !self.conditions_of(member).is_unreliable() {
+            Ok(())
+        } else {
+            Err(Reply::Rejected(Rejection::LearnerNotReady))
+        }
     }
 }
 

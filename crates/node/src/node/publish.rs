@@ -77,7 +77,8 @@ impl Node {
             is_disk_full: self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),
             is_disk_slow: self.disks.is_slow(),
             is_disk_hung: u64::from(self.disks.own().latency_ms) >= self.config.request_timeout_ms(),
-            ..Facts::default()
+            drops_backup: self.as_leader.drops.backup && self.leads(),
+            drops_compaction: self.as_leader.drops.compaction && self.leads(),
         }
     }
 }

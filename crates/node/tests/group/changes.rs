@@ -197,3 +197,47 @@ fn removing_the_leader_of_two_members_elects_the_other_immediately() {
     cluster.settle();
     assert!(matches!(cluster.reply(other, write), Some(Reply::Applied(Ok(_)))));
 }
+
+#[test]
+fn a_removal_does_not_leave_the_quorum_with_a_disk_that_hung_unnoticed() {
+    for offset in [0, 2] {
+        let mut cluster = Cluster::new(3);
+        let leader = cluster.elect(None);
+        let [hung, healthy, through] = [1, 2, offset].map(|it| (leader + it) % 3);
+        cluster.tick(20);
+        cluster.hosts[hung].stalled = true;
+        for expected in [Rejection::ChangeInProgress, Rejection::WeakensQuorum] {
+            let removal = cluster.change(through, ConfChangeRemoveNode, healthy, false);
+            cluster.tick(40);
+            let reply = cluster.reply(through, removal);
+            assert!(matches!(reply, Some(Reply::Rejected(it)) if it == expected), "{reply:?}");
+        }
+        let removal = cluster.change(through, ConfChangeRemoveNode, hung, false);
+        cluster.tick(3);
+        assert_eq!(done(&mut cluster, through, removal), Ok(MemberChange::Removed(hung as u64 + 1)));
+    }
+}
+
+#[test]
+fn a_learner_is_not_promoted_while_its_disk_hangs() {
+    let mut cluster = Cluster::new(1);
+    cluster.elect(None);
+    cluster.change(0, ConfChangeAddLearnerNode, 1, false);
+    for _ in 0..50 {
+        cluster.put(0, "key", "value");
+    }
+    cluster.join();
+    cluster.tick(20);
+    cluster.hosts[1].stalled = true;
+    // The first attempt reveals the hang, so the second fails at once.
+    for ticks in [40, 0] {
+        let promotion = cluster.change(0, ConfChangeAddNode, 1, true);
+        cluster.tick(ticks);
+        assert!(matches!(cluster.reply(0, promotion), Some(Reply::Rejected(Rejection::LearnerNotReady))));
+    }
+    cluster.resume_disk(1);
+    cluster.tick(30);
+    let promotion = cluster.change(0, ConfChangeAddNode, 1, true);
+    cluster.tick(2);
+    assert_eq!(done(&mut cluster, 0, promotion), Ok(MemberChange::Promoted(2)));
+}

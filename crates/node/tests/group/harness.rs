@@ -62,6 +62,7 @@ pub(crate) struct Host {
     /// `--leader-priority` and `--election-timeout` for its next start.
     pub(crate) priority: i64,
     pub(crate) election_ms: u64,
+    pub(crate) duties: cetera_node::Duties,
     /// It gets no time and no messages: paused.
     pub(crate) paused: bool,
     /// When it asked to be woken.
@@ -139,6 +140,7 @@ fn host() -> Host {
         stalled: false,
         sync_ms: 0,
         priority: 0,
+        duties: cetera_node::Duties::default(),
         election_ms: ELECTION_MS,
         paused: false,
         wake_ms: None,
@@ -230,6 +232,7 @@ impl Cluster {
             tick_ms: TICK_MS,
             election_ms: self.hosts[at].election_ms,
             leader_priority: self.hosts[at].priority,
+            duties: self.hosts[at].duties,
             pre_vote: self.pre_vote,
             yields_on_stall: self.yields_on_stall,
             backlog_bytes: self.backlog_bytes,

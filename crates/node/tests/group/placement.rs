@@ -1,5 +1,6 @@
 //! Tests the choice of the leader. The simulator's `--networks` mode adds delays, thin links and read replicas.
 
+use cetera_node::Duties;
 use cetera_node::auto::{Phase, Report};
 use cetera_node::event::{Event, Reply, Ticket};
 use cetera_rng::member_id::replica_id;
@@ -116,4 +117,43 @@ fn a_read_replica_is_refused_while_a_voter_runs_an_older_release() {
     cluster.step(0, vec![Event::Join(Ticket { frontend: 0, slot: 1 }, applicant.into())]);
     let reply = cluster.reply(0, 1);
     assert!(matches!(&reply, Some(Reply::Join(it)) if it.reason.contains("without read replicas")), "{reply:?}");
+}
+
+const BACKUP: Duties = Duties { backup: true, compaction: false };
+const COMPACTION: Duties = Duties { backup: false, compaction: true };
+
+fn restart_with(cluster: &mut Cluster, at: usize, duties: Duties) {
+    cluster.kill(at);
+    cluster.hosts[at].duties = duties;
+    cluster.start(at);
+    cluster.tick(seconds(35));
+}
+
+#[test]
+fn duties_outrank_priorities_but_not_an_operator() {
+    let mut cluster = with_priorities([9, 0, 0]);
+    for (at, duties) in [(1, COMPACTION), (2, BACKUP)] {
+        restart_with(&mut cluster, at, duties);
+        assert_eq!(cluster.leader(), Some(at));
+    }
+    assert_eq!(*cluster.published(2).successors, [2]);
+    let drops = |cluster: &Cluster, at| {
+        let facts = cluster.published(at).facts;
+        (facts.drops_backup, facts.drops_compaction)
+    };
+    assert_eq!([0, 2].map(|at| drops(&cluster, at)), [(false, false), (false, true)]);
+    cluster.transfer(2, Some(0));
+    cluster.tick(seconds(35));
+    assert_eq!((cluster.leader(), drops(&cluster, 0)), (Some(0), (true, true)));
+}
+
+#[test]
+fn a_leader_with_a_hung_disk_hands_over_although_backups_stop() {
+    let mut cluster = with_priorities([9, 0, 0]);
+    restart_with(&mut cluster, 1, BACKUP);
+    assert_eq!(cluster.leader(), Some(1));
+    cluster.hosts[1].stalled = true;
+    cluster.put(1, "key", "value");
+    cluster.tick(seconds(10));
+    assert!(cluster.published(0).facts.drops_backup);
 }

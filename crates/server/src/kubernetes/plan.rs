@@ -4,6 +4,7 @@
 mod tests;
 
 use cetera_node::auto::{Listed, Report};
+use cetera_node::conditions::Condition;
 use serde_json::{Value, json};
 
 /// While a rollout is held, this annotation has the partition to return to.
@@ -134,7 +135,7 @@ impl StatefulSet {
     }
 }
 
-/// Returns the ordinals below `size` that have no voting member that keeps up with `leader`.
+/// Returns the ordinals below `size` that have no reliable voting member that keeps up with `leader`.
 pub(super) fn down(names: &Names, leader: &Report, size: usize) -> Vec<usize> {
     let sound = leader.members.iter().filter(|member| is_sound(member));
     let up: Vec<usize> = sound.filter_map(|member| names.ordinal_of(member)).collect();
@@ -184,14 +185,18 @@ pub(super) fn shrink<'a>(names: &Names, leader: &'a Report, size: usize, replica
     }
     let voters = leader.members.iter().filter(|member| !member.is_learner);
     let (departing, kept): (Vec<_>, Vec<_>) = voters.clone().partition(|voter| names.is_departing(voter, size));
-    let successor = kept.iter().find(|voter| is_sound(voter))?;
-    if departing.iter().any(|voter| voter.id == leader.member_id) {
+    // Full members may remain if those that depart are no better.
+    let is_reliable = |voter: &Listed| is_sound(voter) && !voter.conditions().is_unreliable();
+    let counts = |voter: &Listed, gone: &Listed| if is_reliable(gone) { is_reliable(voter) } else { is_sound(voter) };
+    if let Some(own) = departing.iter().find(|voter| voter.id == leader.member_id) {
+        let successor = kept.iter().filter(|voter| counts(voter, own)).min_by_key(|voter| !is_reliable(voter))?;
         return Some(Step::HandOver(successor.id));
     }
-    // Members that are down go first, because the quorum may need the others until then.
-    let next = departing.into_iter().min_by_key(|voter| is_sound(voter))?;
+    kept.iter().find(|voter| is_sound(voter))?;
+    // Members that are down or unreliable go first, because the quorum may need the others until then.
+    let next = departing.into_iter().min_by_key(|voter| (is_sound(voter), is_reliable(voter)))?;
     let rest = voters.filter(|voter| voter.id != next.id);
-    (2 * rest.clone().filter(|voter| is_sound(voter)).count() > rest.count()).then_some(Step::Remove(next))
+    (2 * rest.clone().filter(|voter| counts(voter, next)).count() > rest.count()).then_some(Step::Remove(next))
 }
 
 /// Returns why the member `own` should not stop yet. `size` is `None` if the API server is unreachable.
@@ -206,6 +211,10 @@ pub(super) fn reason_to_stay(names: &Names, own: &Report, size: Option<usize>) -
     (count > 2 && 2 * others <= count).then_some("the other members would have no quorum")
 }
 
+/// A full disk does not count, because the rollout that enlarges the disks must proceed.
 fn is_sound(member: &Listed) -> bool {
-    !member.is_learner && member.is_active && member.is_current
+    !member.is_learner
+        && member.is_active
+        && member.is_current
+        && !member.conditions().without(Condition::DiskFull).is_unreliable()
 }

@@ -4,7 +4,11 @@ use std::time::{Duration, Instant};
 
 use cetera_etcd::Client;
 use cetera_formats::{printable, quote};
-use cetera_proto::etcdserverpb::{Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, StatusRequest};
+use cetera_node::conditions::{Condition, Conditions};
+use cetera_proto::ceterapb::NumbersRequest;
+use cetera_proto::etcdserverpb::{
+    AlarmRequest, Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, StatusRequest, StatusResponse,
+};
 use cetera_rng::member_id::is_replica_id;
 
 use crate::cli::report::note;
@@ -26,6 +30,8 @@ healthy voting member, and it is safe to repeat. It ignores read replicas.",
 };
 
 const RETRY: Duration = Duration::from_millis(500);
+/// How often, at intervals of [`RETRY`], the leader is asked whether the members have synced an entry.
+const SYNC_POLLS: usize = 6;
 
 enum Failure {
     Temporary(String),
@@ -95,28 +101,38 @@ async fn step(session: &Session, client: &mut Client, keep: &[String]) -> Result
     if let Some(unknown) = keep.iter().find(|name| !members.iter().any(|member| member.name == **name)) {
         return Err(Exit::error(format!("no member is called {}; check --keep", quote(unknown.as_bytes()))).into());
     }
+    // Members that are down or unreliable go first, because the quorum may need the others until then.
+    let mut ranked = Vec::new();
+    for member in &departing {
+        let conditions = reach(session, member).await.map(|(_, status)| Condition::of_errors(&status.errors));
+        ranked.push((
+            conditions.map(|it| (!it.without(Condition::DiskFull).is_unreliable(), !it.is_unreliable())),
+            *member,
+        ));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let (next, loses_reliable) = (ranked[0].1, ranked.iter().any(|(rank, _)| matches!(rank, Some((_, true)))));
     let mut leader_id = 0;
     for member in &kept {
         let unhealthy = || {
             Failure::Temporary(format!("{} must be a healthy voting member, reachable at its client URL", name(member)))
         };
-        (*client, leader_id) = reach(session, member).await.ok_or_else(unhealthy)?;
+        let (reached, status) = reach(session, member).await.ok_or_else(unhealthy)?;
+        let conditions = Condition::of_errors(&status.errors);
+        // Full members may remain if those that depart are no better.
+        check_reliable(member, if loses_reliable { conditions } else { conditions.without(Condition::DiskFull) })?;
+        (*client, leader_id) = (reached, status.leader);
     }
     let successor = kept.first().ok_or_else(|| Exit::error("--keep must name a voting member"))?;
-    if let Some(leader) = departing.iter().find(|member| member.id == leader_id) {
-        let unreachable = || Failure::Temporary(format!("the leader {} is unreachable", name(leader)));
-        let (leader, _) = reach(session, leader).await.ok_or_else(unreachable)?;
+    let leader = members.iter().find(|member| member.id == leader_id);
+    let leader = leader.ok_or_else(|| Failure::Temporary("the cluster has no leader".to_owned()))?;
+    let unreachable = || Failure::Temporary(format!("the leader {} is unreachable", name(leader)));
+    let (leader, status) = reach(session, leader).await.ok_or_else(unreachable)?;
+    check_disks(&leader, status.raft_index, &kept).await?;
+    if departing.iter().any(|member| member.id == leader_id) {
         rpc::call(&leader, &MoveLeaderRequest { target_id: successor.id }).await?;
         print(format!("Moved leadership to {}.\n", name(successor)).as_bytes())?;
         return Ok(false);
-    }
-    // Members that are down go first, because the quorum may need the others until then.
-    let mut next = departing[0];
-    for member in &departing {
-        if reach(session, member).await.is_none() {
-            next = member;
-            break;
-        }
     }
     rpc::call(client, &MemberRemoveRequest { id: next.id }).await?;
     print(
@@ -126,12 +142,35 @@ async fn step(session: &Session, client: &mut Client, keep: &[String]) -> Result
     Ok(false)
 }
 
-/// Returns a client of a voting member that serves linearizable requests, and the ID of its leader.
-async fn reach(session: &Session, member: &Member) -> Option<(Client, u64)> {
+fn check_reliable(member: &Member, conditions: Conditions) -> Result<(), Failure> {
+    let Some(text) = conditions.first(|row| row.is_unreliable.then(|| row.text())) else { return Ok(()) };
+    Err(Failure::Temporary(format!("{} is not healthy. {}", name(member), text.replace("NAME", "It"))))
+}
+
+/// Checks that the followers in `kept` sync an entry after `index`. An idle member does not know that its disk hangs,
+/// and an older release does not report it.
+async fn check_disks(leader: &Client, index: u64, kept: &[&Member]) -> Result<(), Failure> {
+    // Listing the alarms appends an entry, and changes nothing.
+    rpc::call(leader, &AlarmRequest::default()).await?;
+    let mut late = String::new();
+    for _ in 0..SYNC_POLLS {
+        let appended = rpc::call(leader, &StatusRequest {}).await?.raft_index.saturating_sub(index);
+        // etcd does not report its followers' progress.
+        let Ok(numbers) = rpc::call(leader, &NumbersRequest {}).await else { return Ok(()) };
+        let is_late = |id| numbers.progress.iter().any(|it| it.member_id == id && it.behind >= appended);
+        let Some(member) = kept.iter().find(|member| is_late(member.id)) else { return Ok(()) };
+        late = name(member);
+        tokio::time::sleep(RETRY).await;
+    }
+    Err(Failure::Temporary(format!("{late} has not synced the latest write; check its disk")))
+}
+
+/// Returns a client of a voting member that serves linearizable requests, and its status.
+async fn reach(session: &Session, member: &Member) -> Option<(Client, StatusResponse)> {
     let client = session.config.plain_builder(&member.client_urls).build().ok()?;
     let status = rpc::call(&client, &StatusRequest {}).await.ok()?;
     rpc::call(&client, &MemberListRequest { linearizable: true }).await.ok()?;
-    (status.header?.member_id == member.id && !member.is_learner).then_some((client, status.leader))
+    (status.header.as_ref()?.member_id == member.id && !member.is_learner).then_some((client, status))
 }
 
 fn name(member: &Member) -> String {

@@ -10,11 +10,17 @@ fn member(id: u64, pod: &str) -> Listed {
 }
 
 /// Returns the report of the leader `leader`. Each letter is a pod: `v` votes, `d` is down and `l` is a learner.
+/// The disk of `h` hangs, and that of `f` is full.
 fn cluster(pods: &str, leader: u64) -> Report {
     let describe = |(id, state)| {
         let is_up = state != 'd';
         let (is_learner, member) = (state == 'l', member(id, &format!("db-{id}")));
-        Listed { is_learner, is_active: is_up, is_current: is_up, is_disconnected: !is_up, ..member }
+        let codes = match state {
+            'h' => vec!["disk_stalled".to_owned()],
+            'f' => vec!["disk_full".to_owned()],
+            _ => Vec::new(),
+        };
+        Listed { is_learner, codes, is_active: is_up, is_current: is_up, is_disconnected: !is_up, ..member }
     };
     let members = (0..).zip(pods.chars()).map(describe).collect();
     Report { member_id: leader, has_quorum: true, members, ..Report::default() }
@@ -42,6 +48,12 @@ fn shrinking_keeps_the_quorum() {
         ("ddvvv", 2, 3, "wait"),
         ("dvv", 1, 1, "wait"),
         ("dvv", 1, 2, "wait"),
+        ("vhv", 0, 2, "wait"),
+        ("vfv", 0, 2, "wait"),
+        ("vhf", 0, 2, "wait"),
+        ("vvh", 0, 1, "remove 2"),
+        ("fff", 0, 2, "remove 2"),
+        ("hfvvv", 4, 3, "hand over to 2"),
         ("lvv", 1, 1, "wait"),
         ("vvvl", 0, 3, "remove 3"),
     ] {
@@ -135,4 +147,9 @@ fn a_read_replica_lists_the_voters_and_itself() {
     let domain = "db-headless.ns.svc:2380";
     assert_eq!(list, format!("db-0=https://db-0.{domain},db-replica-4=https://db-replica-4.{domain}"));
     assert_eq!(names().hosts(), "*.db-headless.ns.svc");
+}
+
+#[test]
+fn a_hung_disk_holds_a_rollout_but_a_full_one_does_not() {
+    assert_eq!(down(&names(), &cluster("fhv", 2), 3), [1]);
 }
