@@ -5,6 +5,8 @@ mod clients;
 // Its scripts need Bash 4, GNU tools and `/proc`.
 #[cfg(target_os = "linux")]
 mod command_line;
+#[cfg(all(target_os = "linux", feature = "fault-hooks"))]
+mod conditions;
 mod ctl;
 #[cfg(target_os = "linux")]
 mod delays;

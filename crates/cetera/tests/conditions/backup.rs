@@ -1,0 +1,75 @@
+//! Provokes the conditions of the continuous backup, and of a leader that drops a duty.
+
+use std::fs;
+use std::process::Command;
+
+use cetera_node::conditions::Condition as C;
+use cetera_testbed::shell::succeed;
+use cetera_testbed::wait::eventually;
+use cetera_testbed::{Cluster, Member};
+
+use super::signals::compare_status;
+use super::{AUTO, Trial, await_agreement, prepare, restore, save};
+
+const FLAGS: [&str; 2] = [AUTO, "--backup-interval=100ms"];
+
+fn url_flag(cluster: &Cluster) -> String {
+    format!("--backup-url=file://{}/backup", cluster.dir.path().display())
+}
+
+fn archive_a_write(member: &Member) {
+    let revision = member.await_ready().client().put("key", "value").expect("a put");
+    await_agreement(member, "an archived write", |it| it.status["members"][0]["archived_revision"] == revision);
+}
+
+pub(super) fn an_archive_is_misused(trial: &mut Trial) {
+    let (mut cluster, mut drill) = (prepare(1, &FLAGS), prepare(1, &FLAGS));
+    let ((private, public), file) = (cetera_backup::generate_key(), cluster.dir.path().join("key"));
+    let (url, key) = (url_flag(&cluster), format!("--backup-key-file={}", file.display()));
+    drill[0].launch.flags.extend([url.clone(), key.clone()]);
+    cluster[0].launch.flags.push(url);
+    let (member, flags) = (&cluster[0], [key.as_str(), "--backup-auto-restore"]);
+
+    fs::write(&file, public).expect("write the key");
+    trial.shows(member.start_with(&flags), &[C::AutoRestoreBlocked]);
+    archive_a_write(member);
+    // A member without the key refuses to continue an encrypted archive.
+    trial.shows(member.start(), &[C::BackupFailing]);
+    member.kill();
+    let old = cluster.dir.path().join("old");
+    succeed(Command::new("cp").arg("-a").arg(member.data_dir()).arg(&old));
+    fs::write(&file, private).expect("write the key");
+    archive_a_write(member.start_with(&flags));
+    trial.clears(member, &[C::AutoRestoreBlocked, C::BackupFailing]);
+
+    trial.shows(member.start_with(&[&key, &format!("--data-dir={}", old.display())]), &[C::Outdated]);
+    archive_a_write(member.start_with(&flags));
+    trial.clears(member, &[C::Outdated]);
+
+    restore(&drill[0], &save(member));
+    trial.shows(&drill[0], &[C::BackupForeign]);
+    archive_a_write(drill[0].start_with(&[&url_flag(&drill)]));
+    trial.clears(&drill[0], &[C::BackupForeign]);
+
+    // Only the command finds this condition.
+    let both = format!("{},{}", member.address(), drill[0].address());
+    let shown = eventually("the status of two clusters", || compare_status(&both));
+    trial.active.extend(shown.into_iter().filter(|it| *it == C::EndpointsDisagree));
+    trial.clears(member, &[C::EndpointsDisagree]);
+}
+
+pub(super) fn a_leader_lacks_flags(trial: &mut Trial) {
+    let cluster = prepare(3, &[]);
+    let url = url_flag(&cluster);
+    let (member, flags) = (cluster[0].start(), [url.as_str(), "--auto-compaction-retention=1h"]);
+    cluster[1..].iter().for_each(|other| _ = other.start_with(&flags));
+    let stopped = [C::BackupStopped, C::CompactionStopped];
+    // If the member wins the first election, it hands over.
+    trial.clears(member, &stopped);
+    trial.shows(member, &[C::FlagsDiffer]);
+    cluster.move_leader(0);
+    trial.shows(member, &stopped);
+    cluster.move_leader(1);
+    trial.clears(member, &stopped);
+    trial.clears(member.start_with(&flags), &[C::FlagsDiffer]);
+}

@@ -1,0 +1,69 @@
+//! Provokes the conditions of slow, hung, full and failed disks.
+
+use std::time::{Duration, Instant};
+
+use cetera_node::conditions::Condition as C;
+use cetera_testbed::Member;
+use cetera_testbed::wait::until;
+
+use super::{Trial, set_faults, start};
+
+const HANG: &str = "sync_delay_us 3600000000";
+const RECOVER: &str = "sync_delay_us 0\nsync_error 0\nwrite_error 0\nno_free_space 0";
+
+/// An idle member would take longer to notice a fault.
+fn write_until_affected(member: &Member) {
+    let mut client = member.client();
+    client.timeout = Duration::from_secs(1);
+    until("a write to fail", || client.put("key", "value").is_err());
+}
+
+pub(super) fn the_only_disk_fails(trial: &mut Trial) {
+    let cluster = start(1, &[]);
+    let member = &cluster[0];
+    set_faults(member, "sync_delay_us 200000");
+    let (client, started) = (member.client(), Instant::now());
+    while started.elapsed() < Duration::from_secs(1) {
+        client.put("key", "value").expect("a slow disk accepts writes");
+    }
+    trial.shows(member, &[C::DiskSlow]);
+    set_faults(member, HANG);
+    write_until_affected(member);
+    trial.shows(member, &[C::DiskHung, C::NoQuorum]);
+    set_faults(member, RECOVER);
+    trial.clears(member, &[C::DiskSlow, C::DiskHung, C::NoQuorum]);
+
+    set_faults(member, "no_free_space 1\nwrite_error 28");
+    write_until_affected(member);
+    trial.shows(member, &[C::LogFull, C::NoQuorum]);
+    set_faults(member, RECOVER);
+    trial.clears(member, &[C::LogFull, C::NoQuorum]);
+
+    set_faults(member, "sync_error 5");
+    write_until_affected(member);
+    trial.shows(member, &[C::LogFailed, C::NoQuorum]);
+    set_faults(member, RECOVER);
+    trial.clears(member.start(), &[C::LogFailed, C::NoQuorum]);
+}
+
+pub(super) fn one_or_all_disks_fail(trial: &mut Trial) {
+    let cluster = start(3, &[]);
+    let set_all = |faults| cluster.iter().for_each(|member| set_faults(member, faults));
+    let member = &cluster[(cluster.leader() + 1) % 3];
+    trial.clears(member, &[C::Unsettled]);
+    set_faults(member, "no_free_space 1");
+    trial.shows(member, &[C::DiskFullAlone]);
+    set_all("no_free_space 1");
+    trial.shows(member, &[C::DiskFull]);
+    set_all(RECOVER);
+    trial.clears(member, &[C::DiskFullAlone, C::DiskFull]);
+
+    set_faults(member, HANG);
+    let status = trial.shows(member, &[C::DiskStalled]).status;
+    assert_eq!(status["failures_tolerated"], 0, "{status}");
+    set_all(HANG);
+    write_until_affected(member);
+    cluster.iter().for_each(|member| _ = trial.shows(member, &[C::DiskHung, C::NoQuorum]));
+    set_all(RECOVER);
+    trial.clears(member, &[C::DiskStalled, C::DiskHung, C::NoQuorum]);
+}
