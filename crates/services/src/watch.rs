@@ -342,7 +342,8 @@ impl WatchService {
     /// Sends a stream's pending output and then ends it.
     fn finish<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, status: Status) {
         if let Some(key) = self.stream_of(call) {
-            if status.code == Code::Unavailable as u32 {
+            // The clients of a member that withholds its keys resume elsewhere.
+            if status.code == Code::Unavailable as u32 && !cx.conditions.any(|row| row.withholds_keys) {
                 self.expect_resumption(cx, call, key);
             }
             self.output.seal(key);

@@ -147,7 +147,9 @@ impl Queue {
         if inner.ended {
             return false;
         }
-        let Some(response) = inner.reassemble(response) else { return false };
+        let Some(mut response) = inner.reassemble(response) else { return false };
+        // Most responses have one event, but decoding reserves room for four.
+        response.events.shrink_to_fit();
         if response.events.is_empty() {
             inner.advance(response.header.map_or(0, |header| header.revision));
         } else {

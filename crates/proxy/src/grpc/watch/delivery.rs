@@ -31,23 +31,33 @@ impl Delivery {
         &self.fragments[self.events.0].events[self.events.1.clone()]
     }
 
-    pub(super) async fn send(&self, namespace: &Namespace, answers: &ResponseWriter) -> Result<(), Status> {
+    /// Appends the response to `data`, so that small ones share a write. The caller must [`flush`] the rest.
+    pub(super) async fn send(
+        &self,
+        namespace: &Namespace,
+        answers: &ResponseWriter,
+        data: &mut BytesMut,
+    ) -> Result<(), Status> {
         let event_len = |event| with_stripped(namespace, event, |event| message::encoded_len(EVENTS, event));
         let len = self.head.encoded_len() + self.events().iter().map(event_len).sum::<usize>();
-        let mut data = BytesMut::with_capacity((PREFIX_BYTES + len).min(PIECE_BYTES));
+        data.reserve((PREFIX_BYTES + len).min(PIECE_BYTES));
         data.put_slice(&prefix(len));
-        self.head.encode_raw(&mut data);
+        self.head.encode_raw(data);
         for event in self.events() {
             if data.len() >= PIECE_BYTES {
-                answers.write(std::mem::take(&mut data).freeze(), is_memory_low).await?;
+                flush(answers, data).await?;
             }
             with_stripped(namespace, event, |event| {
                 data.reserve(message::encoded_len(EVENTS, event));
-                message::encode(EVENTS, event, &mut data);
+                message::encode(EVENTS, event, data);
             });
         }
-        answers.write(data.freeze(), is_memory_low).await
+        if data.len() >= PIECE_BYTES { flush(answers, data).await } else { Ok(()) }
     }
+}
+
+pub(super) async fn flush(answers: &ResponseWriter, data: &mut BytesMut) -> Result<(), Status> {
+    answers.write(std::mem::take(data).freeze(), is_memory_low).await
 }
 
 fn with_stripped<T>(namespace: &Namespace, event: &Event, action: impl FnOnce(&Event) -> T) -> T {

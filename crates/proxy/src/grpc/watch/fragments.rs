@@ -9,8 +9,10 @@ use prost::Message as _;
 
 /// The size of all responses above which unshared watches stop reading ahead, and stalled clients are evicted.
 const TOTAL_BYTES: usize = 64 << 20;
+/// The approximate memory of a response with one event, in addition to its encoded size.
+const RESPONSE_BYTES: usize = 512;
 
-/// The encoded size of all responses in the process.
+/// The size of all responses in the process.
 static HELD_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 pub(super) fn is_memory_low() -> bool {
@@ -32,8 +34,10 @@ struct Held {
 }
 
 impl Fragments {
-    pub(super) fn new(fragments: Vec<WatchResponse>) -> Fragments {
-        let bytes = fragments.iter().map(WatchResponse::encoded_len).sum();
+    pub(super) fn new(mut fragments: Vec<WatchResponse>) -> Fragments {
+        fragments.shrink_to_fit();
+        fragments.iter_mut().for_each(|fragment| fragment.events.shrink_to_fit());
+        let bytes = fragments.iter().map(|fragment| RESPONSE_BYTES + fragment.encoded_len()).sum();
         HELD_BYTES.fetch_add(bytes, Ordering::Relaxed);
         Fragments(Arc::new(Held { fragments, bytes }))
     }

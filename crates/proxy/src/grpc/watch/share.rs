@@ -17,9 +17,8 @@ use super::fragments::{Fragments, is_memory_low};
 use crate::grpc::pages::COUNTS;
 use crate::grpc::pool::lock;
 
-/// Buffer limits, which absorb short bursts.
+/// The size of the buffer, which absorbs short bursts.
 const BUFFER_BYTES: usize = 4 << 20;
-const BUFFER_RESPONSES: usize = 8_192;
 /// Replaces [`BUFFER_BYTES`] for an unshared watch while memory is low.
 const LOW_BUFFER_BYTES: usize = 64 << 10;
 /// The same while it replays history. One full response from a member exceeds it.
@@ -189,14 +188,13 @@ impl State {
 
     fn is_full(&self) -> bool {
         let is_unshared = self.cursors.len() == 1;
-        let is_over_limit = if is_unshared && !self.is_live {
+        if is_unshared && !self.is_live {
             // A replay need not read ahead, because its next response waits in the flow control window.
             self.buffered_bytes > REPLAY_BUFFER_BYTES
         } else {
             let limit = if is_unshared && self.is_memory_low { LOW_BUFFER_BYTES } else { BUFFER_BYTES };
             self.buffered_bytes > limit && self.buffer.len() > 1
-        };
-        is_over_limit || self.buffer.len() > BUFFER_RESPONSES
+        }
     }
 
     /// Records that the watch was created, and that its first revision is `from`.

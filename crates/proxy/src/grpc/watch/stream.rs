@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::BytesMut;
 use cetera_etcd::Client;
 use cetera_etcd::raw::{RetryPolicy, Status};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
@@ -15,6 +16,7 @@ use cetera_proto::watch::{DUPLICATE_ID, RESERVED_ID, is_invalidation};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
+use super::delivery::flush;
 use super::ending::{before, cancellation, interruption, must_log_in, outdated_login};
 use super::progress::Progress;
 use super::reader::Reader;
@@ -28,7 +30,7 @@ use crate::grpc::message::Requests;
 /// The maximum number of requests in flight per stream. Beyond it, the client gets backpressure.
 const QUEUED_MAX: usize = 128;
 /// The number of responses that one watch may send before the others get a turn.
-const TURN_RESPONSES: usize = 16;
+const TURN_RESPONSES: usize = 64;
 /// How long an interrupted stream waits for its watches to reach the store's revision.
 const ANCHOR_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -281,7 +283,7 @@ impl Stream<'_> {
         let compacted = self.proxy.interruptions.compaction.revision(&self.proxy.pages).await;
         for reader in self.readers.values_mut().filter(|reader| reader.resumes_at() < reader.next) {
             let reached = reader.next - 1;
-            if reader.spec.progress_notify || reader.resumes_at() < compacted.unwrap_or(goal) {
+            if reader.spec.progress_notify || reader.resumes_at() < compacted.unwrap_or(reached) {
                 reader.report(reached);
                 let header = Some(ResponseHeader { revision: reached, ..self.header });
                 self.answers.send(&WatchResponse { header, watch_id: reader.id, ..Default::default() }).await?;
@@ -319,9 +321,14 @@ impl Stream<'_> {
 
     /// Sends a watch's buffered responses.
     async fn pass_on(&mut self, key: u64) -> Result<(), Status> {
+        let mut data = BytesMut::new();
         for turn in 1..=TURN_RESPONSES {
             let Some(reader) = self.readers.get_mut(&key) else { return Ok(()) };
-            match reader.held.take().map_or_else(|| reader.place.take(), Found::Response) {
+            let found = reader.held.take().map_or_else(|| reader.place.take(), Found::Response);
+            if matches!(found, Found::End(_)) {
+                flush(self.answers, &mut data).await?;
+            }
+            match found {
                 Found::Response(fragments) => {
                     let header = header(&fragments);
                     let responses = reader.read(fragments, self.progress.limit());
@@ -331,7 +338,7 @@ impl Stream<'_> {
                     }
                     self.observe(header);
                     for response in &responses {
-                        response.send(&self.proxy.namespace, self.answers).await?;
+                        response.send(&self.proxy.namespace, self.answers, &mut data).await?;
                     }
                     if !is_held {
                         continue;
@@ -372,6 +379,6 @@ impl Stream<'_> {
         if let Some(reader) = self.readers.get(&key) {
             self.progress.update(key, reader);
         }
-        Ok(())
+        flush(self.answers, &mut data).await
     }
 }
