@@ -56,9 +56,12 @@ fn etcdctl_connects_to_the_same_forms() {
 }
 
 #[test]
-fn tls_on_a_socket_is_verified_and_never_dropped() {
+fn tls_on_a_socket_is_verified_and_required_by_unixs() {
     start("localhost").ok("cetera get k --endpoints=unixs:named:1 --cacert=cert");
     let store = start("other");
     store.reports("cetera status --endpoints=unixs:named:1 --cacert=cert", 2, "not named");
-    store.reports("cetera status --endpoints=unix:plain --cacert=cert", 2, "TLS");
+    store.reports("cetera status --endpoints=unix:named:1 --cacert=cert", 2, "not named");
+    store.reports("cetera status --endpoints=unixs:plain --cacert=cert", 2, "TLS");
+    store.ok("cetera get k --endpoints=unix:plain --cacert=cert");
+    store.ok("cetera status --wait=60s --endpoints=unix:plain --cacert=cert");
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_etcd::raw::ParsedEndpoint;
+use cetera_formats::Url;
 use cetera_net::http::Request;
 use cetera_tls::{Settings, Tls};
 use http::header::CONTENT_TYPE;
@@ -100,7 +101,15 @@ impl Pages {
     }
 
     async fn fetch(&self, endpoint: &str) -> Result<Vec<u8>, String> {
-        let url = ParsedEndpoint::parse(endpoint).map_err(|status| status.message)?.url(self.tls.is_some());
+        let endpoint = ParsedEndpoint::parse(endpoint).map_err(|status| status.message)?;
+        let metrics = self.get(endpoint.url(self.tls.is_some())).await;
+        if metrics.is_err() && self.tls.is_some() && endpoint.is_plaintext_socket().await {
+            return self.get(endpoint.url(false)).await;
+        }
+        metrics
+    }
+
+    async fn get(&self, url: Url) -> Result<Vec<u8>, String> {
         let tls = self.tls.clone().map_or_else(|| cetera_net::tls::load(Settings::default()), Ok)?;
         let permit = Arc::clone(&self.fetches).acquire_owned().await.expect("the semaphore is never closed");
         let request = Request {
