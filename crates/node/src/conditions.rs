@@ -72,8 +72,8 @@ pub struct Row {
     pub readyz: Option<(&'static str, &'static str)>,
     /// The reason with which `/health` fails. `endpoint health` fails too.
     pub health: Option<&'static str>,
-    /// The query parameter that makes `/health` ignore the condition.
-    pub waiver: Option<&'static str>,
+    /// The query parameters that each make `/health` ignore the condition.
+    pub waivers: &'static [&'static str],
     /// gRPC health reports `NOT_SERVING`.
     pub is_not_serving: bool,
     /// The entry in the errors of `Status`, which lists alarms separately.

@@ -70,7 +70,9 @@ pub(crate) fn observe(node: &NodeHandle, report: &mut Report) {
     let has_peer_tls = urls.any(|url| Url::parse(url).is_ok_and(|url| url.is_secure()));
     let certificates = certificate_warnings(expiring).into_iter();
     report.warnings.extend(certificates.filter(|it| has_peer_tls || it.topic() != Topic::PeerCertificate));
-    report.findings.extend(report.warnings.iter().filter_map(Warning::condition).map(Finding::own));
+    let warnings =
+        report.warnings.iter().filter(|it| !(report.compacts_when_full && it.is_history && it.topic() == Topic::Quota));
+    report.findings.extend(warnings.filter_map(Warning::condition).map(Finding::own));
 }
 
 /// Returns a warning for each flag whose file has a certificate that expires soon.

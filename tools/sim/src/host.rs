@@ -276,6 +276,8 @@ impl Host {
         });
         let mut wanted = self.with_flags(start_of(&options, self.role, core.ids[self.index], nonce, self.now_ms(core)));
         wanted.leader_priority = if options.mixed_priorities { core.rng.pick(&[-1, 0, 0, 1]) } else { self.priority };
+        // A preferred leader lacks a duty, so that the two criteria conflict.
+        wanted.duties.compaction = options.mixed_priorities && wanted.leader_priority <= 0;
         wanted.compression = core.compression.is_some() && core.rng.chance(compression::ON_PER_MILLE);
         if let Some(backup) = &mut core.backup {
             wanted.unarchived =

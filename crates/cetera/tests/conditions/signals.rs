@@ -67,10 +67,10 @@ impl Sample {
     }
 
     fn compare_health(&self, member: &Member) -> Outcome {
-        let waivers: BTreeSet<_> = Condition::ALL.iter().filter_map(|it| it.row().waiver).collect();
+        let waivers: BTreeSet<_> = Condition::ALL.iter().flat_map(|it| it.row().waivers).copied().collect();
         let single = waivers.iter().map(|waiver| vec![*waiver]);
         for given in single.chain([Vec::new(), waivers.iter().copied().collect()]) {
-            let mut rows = self.rows().filter(|row| row.waiver.is_none_or(|waiver| !given.contains(&waiver)));
+            let mut rows = self.rows().filter(|row| !row.waivers.iter().any(|waiver| given.contains(waiver)));
             let (reason, path) = (rows.find_map(|row| row.health), format!("/health?{}", given.join("&")));
             let (passes, body) = get(member, &path)?;
             same(&path, (passes, json(&body)?["reason"].as_str()), (reason.is_none(), reason.or(Some(""))))?;

@@ -156,8 +156,15 @@ async fn identify(session: &Session, endpoint: &str) -> Result<Option<String>, S
 /// only if every endpoint says so of the same cluster.
 fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
     let reports = responses.iter().filter_map(|(endpoint, response)| Some((endpoint, response.as_ref().ok()?)));
-    let (first, chosen) =
-        reports.min_by_key(|(_, it)| (it["quorum"] != true, it["healthy"] == true, it["findings"].is_null()))?;
+    // An older release sees a quorum even if the disks hang.
+    let knows_of_hang = |it: &Value| {
+        it["findings"].as_array().into_iter().flatten().any(|finding| finding["code"] == Condition::DiskHung.code())
+    };
+    let distrusts_older = reports.clone().any(|(_, it)| knows_of_hang(it));
+    let (first, chosen) = reports.min_by_key(|(_, it)| {
+        let is_older = it["findings"].is_null();
+        (is_older && distrusts_older, it["quorum"] != true, it["healthy"] == true, is_older)
+    })?;
     let is_other =
         |it: &Value| it["cluster"].is_string() && chosen["cluster"].is_string() && it["cluster"] != chosen["cluster"];
     let cluster_id = chosen["cluster"].as_str().and_then(|cluster| cluster.split('-').next());
@@ -180,7 +187,14 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
         status["healthy"] = false.into();
         status["summary"] = format!("The endpoints do not agree. The cluster at {first} reports no problem.").into();
     }
+    let count = |status: &Value| {
+        let findings = status["findings"].as_array().into_iter().flatten();
+        Severity::count_warnings(findings.filter(|it| it["severity"] == Severity::Warning.name()).count())
+    };
+    let verdict = status["summary"].as_str().unwrap_or_default();
+    let verdict = verdict.strip_suffix(&count(&status)).unwrap_or(verdict).to_owned();
     objections.into_iter().for_each(|text| add(&mut status, Condition::EndpointsDisagree, text));
+    status["summary"] = (verdict + &count(&status)).into();
     Some(status)
 }
 

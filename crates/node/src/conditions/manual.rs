@@ -30,7 +30,8 @@ appear in `cetera status -w json`. A member's conditions also appear in its gaug
 
 fn effects(row: &Row) -> String {
     let named = |applies: bool, name: &str| applies.then(|| name.to_owned());
-    let waiver = row.waiver.map(|query| format!(", except with `{query}`")).unwrap_or_default();
+    let waiver =
+        if row.waivers.is_empty() { String::new() } else { format!(", except with `{}`", row.waivers.join("` or `")) };
     let effects = [
         named(row.degrades, "Unhealthy"),
         named(row.needs_restart, "`/livez`"),

@@ -42,7 +42,7 @@ const NOTICE: Row = Row {
     needs_restart: false,
     readyz: None,
     health: None,
-    waiver: None,
+    waivers: &[],
     is_not_serving: false,
     error: None,
     supervisor: None,
@@ -65,7 +65,7 @@ const OTHER_HISTORY: Row = Row {
 const FENCED: Row = Row {
     readyz: Some(("linearizable_read", "etcdserver: unhealthy cluster")),
     health: Some("RANGE ERROR:etcdserver: unhealthy cluster"),
-    waiver: Some("serializable=true"),
+    waivers: &["serializable=true"],
     error: Some("etcdserver: unhealthy cluster: the data is corrupt or has diverged"),
     withholds_keys: true,
     is_silent: false,
@@ -74,7 +74,7 @@ const FENCED: Row = Row {
 const LEADERLESS: Row = Row {
     scope: Scope::Summarized,
     health: Some("RAFT NO LEADER"),
-    waiver: Some("serializable=true"),
+    waivers: &["serializable=true"],
     error: Some("etcdserver: no leader"),
     supervisor: Some("Waiting for a quorum"),
     is_unreliable: true,
@@ -82,7 +82,7 @@ const LEADERLESS: Row = Row {
 };
 const NO_SPACE: Row = Row {
     health: Some("DISK FULL"),
-    waiver: Some("exclude=NOSPACE"),
+    waivers: &["exclude=NOSPACE", "serializable=true"],
     error: Some("etcdserver: mvcc: database space exceeded: the disk is nearly full"),
     is_unreliable: true,
     ..CRITICAL
@@ -139,7 +139,7 @@ conditions! {
         scope: Scope::Summarized,
         readyz: Some(("data_corruption", "alarm activated: CORRUPT")),
         health: Some("ALARM CORRUPT"),
-        waiver: Some("exclude=CORRUPT"),
+        waivers: &["exclude=CORRUPT"],
         ..CRITICAL
     },
     NoSpaceAlarm = "nospace_alarm" => Row {
@@ -148,7 +148,7 @@ conditions! {
         rationale: "Members stay ready, so that deletes can reach them.",
         scope: Scope::Summarized,
         health: Some("ALARM NOSPACE"),
-        waiver: Some("exclude=NOSPACE"),
+        waivers: &["exclude=NOSPACE"],
         ..CRITICAL
     },
     UnknownAlarm = "unknown_alarm" => Row {
@@ -171,7 +171,7 @@ conditions! {
         remedy: "It replaces itself if the other members have a quorum.",
         readyz: Some(("linearizable_read", "the data is an old copy")),
         health: Some("STALE MEMBER:the data is an old copy"),
-        waiver: Some("serializable=true"),
+        waivers: &["serializable=true"],
         error: Some("etcdserver: unhealthy cluster: the data is an old copy"),
         ..OUT_OF_SERVICE
     },
@@ -231,7 +231,7 @@ conditions! {
         scope: Scope::Summarized,
         readyz: Some(("linearizable_read", "this member cannot keep up with the leader or cannot reach it")),
         health: Some("STALE MEMBER:this member cannot keep up with the leader or cannot reach it"),
-        waiver: Some("serializable=true"),
+        waivers: &["serializable=true"],
         is_not_serving: true,
         error: Some("etcdserver: unhealthy cluster: this member cannot keep up with the leader or cannot reach it"),
         supervisor: Some("Cannot keep up with the leader or cannot reach it"),
@@ -270,7 +270,7 @@ conditions! {
     DiskHung = "disk_hung" => Row {
         message: "A sync takes longer than a request may, so writes that need this member time out.",
         remedy: "Repair or replace the disk.",
-        rationale: "If all disks hang, the members stay ready and serve reads.",
+        rationale: "If all disks hang, the members stay ready and serve reads, but `endpoint health` times out.",
         error: Some("etcdserver: unhealthy cluster: the disk hangs"),
         is_unreliable: true,
         is_silent: true,
@@ -284,6 +284,7 @@ conditions! {
     Learner = "learner" => Row {
         message: "NAME is a learner.",
         remedy: "To let it vote, run `etcdctl member promote MEMBER_ID`.",
+        rationale: "As in etcd, it rejects most RPCs, including those of gRPC health and `endpoint health`.",
         scope: Scope::Summarized,
         readyz: Some(("non_learner", "not supported for learner")),
         ..NOTICE
@@ -332,6 +333,11 @@ conditions! {
             data.",
         remedy: "Even if that cluster is gone, give this one a new --backup-url.",
         ..DEGRADING
+    },
+    BackupBehind = "backup_behind" => Row {
+        message: "Its backup is overdue, so a restore would not return the latest writes.",
+        remedy: "Check the speed of the backup store, and run `cetera backup verify`.",
+        ..WARNING
     },
     AutoRestoreBlocked = "auto_restore_blocked" => Row {
         message: "An automatic restore would fail on this member.",

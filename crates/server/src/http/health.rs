@@ -114,7 +114,9 @@ impl Checker<'_> {
     /// Checks the conditions and then one Range (H-1). The error is the reported reason.
     async fn unhealthy(&self, serializable: bool, exclude: &BTreeSet<String>) -> Result<(), String> {
         let is_given = |query: &str| query.strip_prefix("exclude=").map_or(serializable, |name| exclude.contains(name));
-        if let Some(reason) = self.conditions().first(|row| row.health.filter(|_| !row.waiver.is_some_and(is_given))) {
+        if let Some(reason) =
+            self.conditions().first(|row| row.health.filter(|_| !row.waivers.iter().copied().any(is_given)))
+        {
             return Err(reason.to_owned());
         }
         self.range(serializable).await.map_err(|error| format!("RANGE ERROR:{error}"))

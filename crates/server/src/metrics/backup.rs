@@ -48,6 +48,8 @@ pub(super) fn describe(report: &mut Report) {
         report.add(Finding::own(Condition::BackupForeign));
     } else if let Some(obstacle) = auto_restore.and_then(|it| it.obstacle) {
         report.add(Finding::new(Condition::AutoRestoreBlocked, obstacle.to_owned()));
+    } else if status.archiving && status.is_overdue {
+        report.add(Finding::own(Condition::BackupBehind));
     }
 }
 

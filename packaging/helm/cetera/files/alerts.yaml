@@ -311,7 +311,7 @@ groups:
             and on (job, instance) ALERTS{alertname="CeteraMemoryRejections"})
           unless (cetera_condition{code="backup_failing"}
             and on (job, instance) ALERTS{alertname="CeteraBackupFailing"})
-          unless (cetera_condition{code=~"backup_foreign|backup_stopped|auto_restore_blocked"}
+          unless (cetera_condition{code=~"backup_behind|backup_foreign|backup_stopped|auto_restore_blocked"}
             and on (job) ALERTS{alertname=~"CeteraBackupBehind|CeteraBackupUnverified"})
         for: 15m
         labels:

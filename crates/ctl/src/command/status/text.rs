@@ -16,6 +16,9 @@ pub(super) fn overview(status: &Value) -> String {
     lines.extend(space(members));
     lines.extend(backup(members));
     let round_trips: Vec<_> = list("round_trips").iter().filter_map(round_trip).collect();
+    // Five members have ten links, and must still fit one screen.
+    let per_line = if round_trips.len() > 6 { 2 } else { 1 };
+    let round_trips: Vec<_> = round_trips.chunks(per_line).map(|links| links.join("; ")).collect();
     lines.extend((!round_trips.is_empty()).then(|| format!("Round trips:\n  {}", round_trips.join("\n  "))));
     lines.join("\n") + "\n"
 }

@@ -45,8 +45,7 @@ impl Runbook {
         if !fills && 2 * victims.len() >= self.size() {
             self.script.wait_us(limits::request_timeout_ms(self.script.world.core.options.election_ms) * 1_000);
             for machine in self.cluster.machines.clone() {
-                let (own, survey) = self.survey(machine)?;
-                if Status::of(&own, &survey).has_quorum {
+                if self.survey(machine).is_ok_and(|(own, survey)| Status::of(&own, &survey).has_quorum) {
                     return Err(ScriptError(format!("m{machine} says available, but no write can commit")));
                 }
             }
