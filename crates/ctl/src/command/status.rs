@@ -144,6 +144,12 @@ async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) 
 /// Returns the cluster ID of an endpoint without a status page, such as an etcd member. Fails if it serves no cluster.
 async fn identify(session: &Session, endpoint: &str) -> Result<Option<String>, String> {
     let client = session.config.plain_builder(endpoint).build().map_err(|error| error.to_string())?;
+    // etcd responds to Status even if its disk hangs.
+    if let Err(error) = rpc::quietly(rpc::get(&client, "health")).await
+        && error.0.code == Code::DeadlineExceeded
+    {
+        return Err(error.to_string());
+    }
     match rpc::quietly(rpc::call(&client, &StatusRequest {})).await {
         Ok(status) => Ok(status.header.map(|header| format!("{:x}", header.cluster_id))),
         Err(error) if matches!(error.0.code, Code::Unavailable | Code::DeadlineExceeded) => Err(error.to_string()),
@@ -158,7 +164,8 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
     let reports = responses.iter().filter_map(|(endpoint, response)| Some((endpoint, response.as_ref().ok()?)));
     // An older release sees a quorum even if the disks hang.
     let knows_of_hang = |it: &Value| {
-        it["findings"].as_array().into_iter().flatten().any(|finding| finding["code"] == Condition::DiskHung.code())
+        let mut codes = it["findings"].as_array().into_iter().flatten().filter_map(|finding| finding["code"].as_str());
+        codes.any(|code| matches!(Condition::of_code(code), Some(Condition::DiskHung | Condition::OlderProblem)))
     };
     let distrusts_older = reports.clone().any(|(_, it)| knows_of_hang(it));
     let (first, chosen) = reports.min_by_key(|(_, it)| {

@@ -185,7 +185,7 @@ pub struct Listed {
     /// Whether it is catching up, but its lag is growing or the leader had to discard log entries that it needed.
     #[prost(bool, tag = "10")]
     pub is_outpaced: bool,
-    /// The codes of the conditions that the leader knows it to have.
+    /// The codes of the conditions that the reporting member knows it to have.
     #[prost(string, repeated, tag = "11")]
     pub codes: Vec<String>,
 }

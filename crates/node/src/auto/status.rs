@@ -139,11 +139,15 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
             || report_of(member).map_or_else(|| is_only_connected(view, member, survey), |report| report.leader != 0);
         member.is_current = member.is_active;
     }
-    // The leader also knows the disks of members that run an older release, or did not respond.
-    let conditions_of = |member: &Listed| match report_of(member) {
-        Some(report) => report.conditions().with(member.conditions().iter().filter(|_| report.db_bytes.is_none())),
-        None => member.conditions(),
+    let conditions_of = |member: &Listed| {
+        let report = report_of(member);
+        // The others know the disk of a member that runs an older release, or did not respond.
+        let others =
+            reports.iter().filter(|it| it.shares_history(view) && report.is_none_or(|own| own.db_bytes.is_none()));
+        let seen = others.filter_map(|it| it.member(member.id)).flat_map(|it| it.conditions().iter());
+        report.map(|report| report.conditions()).unwrap_or_default().with(seen)
     };
+    let runs_etcd = |member: &Listed| view.is_migrating && survey.of(&member.peer_urls) == Err(Silence::Unsupported);
     let voters = members.iter().filter(|member| !member.is_learner);
     // The leader stays in contact with a voter whose disk hangs.
     let acknowledges = |voter: &&Listed| voter.is_active && !conditions_of(voter).any(|row| row.is_silent);
@@ -159,7 +163,13 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     for member in &members {
         let report = report_of(member).copied();
         let mut found = report.map(Report::problems).unwrap_or_default();
-        if !found.iter().any(|finding| finding.degrades) {
+        if runs_etcd(member) && !member.is_active {
+            let text = format!(
+                "{} runs etcd, and does not respond to the leader. Check its disk and its log.",
+                member.label()
+            );
+            found.push(Finding::new(Condition::MemberDown, text));
+        } else if !found.iter().any(|finding| finding.degrades) {
             found.extend(describe_member(member, report, view.is_migrating));
         }
         let is_unchecked = report.is_none() && survey.of(&member.peer_urls) == Err(Silence::Unreachable);
@@ -208,12 +218,15 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     let compression = compression::describe(&reported, view.is_migrating).into_iter();
     findings.extend(compression.map(|text| Finding::new(Condition::Compression, text)));
     findings.extend(view.is_migrating.then(|| Finding::new(Condition::Migrating, Condition::Migrating.row().text())));
+    // etcd tells its peers nothing about its health, so only a leader can judge it.
+    let is_assumed = !view.has_quorum && members.iter().any(runs_etcd);
+    findings.extend(is_assumed.then(|| Finding::new(Condition::Migrating, ETCD_UNCHECKED.to_owned())));
     findings.extend_from_slice(forecasts);
     let is_healthy = !findings.iter().any(|finding| finding.degrades);
     connected.retain(|voter| !conditions_of(voter).any(|row| row.is_unreliable));
     let failures_tolerated = connected.len().saturating_sub(total / 2 + 1);
     let summary = format!(
-        "The cluster {}. {}, and {} is the leader. It {}.",
+        "The cluster {}. {}, and {} is the leader. It {}{}.",
         match (is_healthy, view.alarms.is_empty()) {
             (true, _) => "is healthy",
             (false, true) => "is available but degraded",
@@ -229,7 +242,8 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
             0 => "cannot survive the failure of a member".to_owned(),
             1 => "can survive the failure of 1 member".to_owned(),
             count => format!("can survive the failure of {count} members"),
-        }
+        },
+        if is_assumed && failures_tolerated > 0 { " if its etcd members are healthy" } else { "" }
     );
     let status = Status { is_healthy, has_quorum: true, failures_tolerated, summary, ..Status::default() };
     Some(Status { findings, round_trips, members: lines, ..status })
@@ -424,6 +438,9 @@ fn describe_conflict(one: &Report, other: &Report) -> String {
     Finding::between(Condition::HistoryConflict, &names).text
 }
 
+const ETCD_UNCHECKED: &str = "While etcd leads, the etcd members are only known to be running. Run `etcdctl endpoint \
+    health --cluster` before you stop a member.";
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -457,6 +474,8 @@ mod tests {
             report
         };
         let hung = |id| Report { findings: vec![Finding::own(Condition::DiskHung)], ..member(id, 1) };
+        let mut witness = hung(2);
+        witness.members[2].codes = vec![Condition::DiskHung.code().to_owned()];
         let mut cut_off = member(2, 1);
         cut_off.members[2].is_disconnected = true;
         for (reports, has_quorum, text) in [
@@ -466,6 +485,7 @@ mod tests {
             (vec![stalled(0), member(2, 0)], false, "log entries do not get through"),
             (vec![member(1, 1), hung(2), member(3, 1)], true, "cannot survive the failure"),
             (vec![member(1, 1), hung(2), hung(3)], false, "too many of its voting members need attention"),
+            (vec![member(1, 1), witness, member(3, 1)], false, "not available"),
             (vec![alarmed], true, "The NOSPACE alarm"),
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
             (vec![member(1, 1), unfit(2), member(3, 1)], true, "cannot survive the failure"),

@@ -27,6 +27,8 @@ impl Node {
             member.is_active = progress.is_none_or(|progress| progress.is_active);
             member.is_current = progress.is_none_or(|progress| self.as_leader.attendance.is_current(progress))
                 && !self.health.is_known_fenced(member.id);
+        }
+        for member in &mut members {
             member.codes = self.conditions_of(member.id).iter().map(|it| it.code().to_owned()).collect();
             member.is_outpaced = !member.is_current && self.as_leader.attendance.is_outpaced(member.id);
         }

@@ -32,6 +32,8 @@ healthy voting member, and it is safe to repeat. It ignores read replicas.",
 const RETRY: Duration = Duration::from_millis(500);
 /// How often, at intervals of [`RETRY`], the leader is asked whether the members have synced an entry.
 const SYNC_POLLS: usize = 6;
+/// How long a member with the default timeouts takes to report that a sync hangs, if its peers run etcd.
+const HANG_DETECTION: Duration = Duration::from_secs(8);
 
 enum Failure {
     Temporary(String),
@@ -128,7 +130,7 @@ async fn step(session: &Session, client: &mut Client, keep: &[String]) -> Result
     let leader = leader.ok_or_else(|| Failure::Temporary("the cluster has no leader".to_owned()))?;
     let unreachable = || Failure::Temporary(format!("the leader {} is unreachable", name(leader)));
     let (leader, status) = reach(session, leader).await.ok_or_else(unreachable)?;
-    check_disks(&leader, status.raft_index, &kept).await?;
+    check_disks(session, &leader, status.raft_index, &kept).await?;
     if departing.iter().any(|member| member.id == leader_id) {
         rpc::call(&leader, &MoveLeaderRequest { target_id: successor.id }).await?;
         print(format!("Moved leadership to {}.\n", name(successor)).as_bytes())?;
@@ -149,20 +151,31 @@ fn check_reliable(member: &Member, conditions: Conditions) -> Result<(), Failure
 
 /// Checks that the followers in `kept` sync an entry after `index`. An idle member does not know that its disk hangs,
 /// and an older release does not report it.
-async fn check_disks(leader: &Client, index: u64, kept: &[&Member]) -> Result<(), Failure> {
+async fn check_disks(session: &Session, leader: &Client, index: u64, kept: &[&Member]) -> Result<(), Failure> {
     // Listing the alarms appends an entry, and changes nothing.
     rpc::call(leader, &AlarmRequest::default()).await?;
     let mut late = String::new();
     for _ in 0..SYNC_POLLS {
         let appended = rpc::call(leader, &StatusRequest {}).await?.raft_index.saturating_sub(index);
         // etcd does not report its followers' progress.
-        let Ok(numbers) = rpc::call(leader, &NumbersRequest {}).await else { return Ok(()) };
+        let Ok(numbers) = rpc::call(leader, &NumbersRequest {}).await else { return recheck(session, kept).await };
         let is_late = |id| numbers.progress.iter().any(|it| it.member_id == id && it.behind >= appended);
         let Some(member) = kept.iter().find(|member| is_late(member.id)) else { return Ok(()) };
         late = name(member);
         tokio::time::sleep(RETRY).await;
     }
     Err(Failure::Temporary(format!("{late} has not synced the latest write; check its disk")))
+}
+
+/// Asks the members themselves after a write. If its disk hangs, etcd then serves no linearizable request.
+async fn recheck(session: &Session, kept: &[&Member]) -> Result<(), Failure> {
+    tokio::time::sleep(HANG_DETECTION).await;
+    for member in kept {
+        let late = || Failure::Temporary(format!("{} has not applied the latest write; check its disk", name(member)));
+        let (_, status) = reach(session, member).await.ok_or_else(late)?;
+        check_reliable(member, Condition::of_errors(&status.errors).without(Condition::DiskFull))?;
+    }
+    Ok(())
 }
 
 /// Returns a client of a voting member that serves linearizable requests, and its status.
