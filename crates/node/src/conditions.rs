@@ -102,22 +102,6 @@ pub const FAULT_TOLERANCE: &str = "fault_tolerance";
 /// A check of `/readyz` and `/livez` that cannot be excluded, and is listed only if it fails.
 pub const WRITE_AHEAD_LOG: &str = "write_ahead_log";
 
-/// The facts about a member that only its conditions need.
-#[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
-#[non_exhaustive]
-pub struct Facts {
-    pub is_reverted: bool,
-    pub is_corrupt: bool,
-    pub is_quota_full: bool,
-    pub is_disk_full: bool,
-    pub is_disk_slow: bool,
-    /// A sync takes longer than a request may.
-    pub is_disk_hung: bool,
-    /// It leads, and lacks the flags with which another voter would back up or compact.
-    pub drops_backup: bool,
-    pub drops_compaction: bool,
-}
-
 /// A set of conditions. It iterates in the order of the table, so that a cause precedes its consequences.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Conditions(u128);
@@ -225,6 +209,23 @@ impl Conditions {
             // A member that serves no keys fails both reads.
             (own == check || row.withholds_keys && check.ends_with("_read")).then_some(reason)
         })
+    }
+}
+
+impl Published {
+    /// Returns whether only a restart can make this member acknowledge writes again, and would lose nothing.
+    pub fn needs_restart(&self) -> bool {
+        self.timeless_conditions().any(|row| row.needs_restart)
+    }
+
+    /// Returns whether this member must not serve keys, because it is fenced or another history may have superseded it.
+    pub fn withholds_state(&self) -> bool {
+        self.timeless_conditions().any(|row| row.withholds_keys)
+    }
+
+    /// Returns the conditions for an effect that does not depend on the time.
+    fn timeless_conditions(&self) -> Conditions {
+        Conditions::of(self, 0)
     }
 }
 

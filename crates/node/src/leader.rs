@@ -8,8 +8,9 @@ use cetera_state::auth::Revocations;
 use crate::auto::learners::Attendance;
 use crate::busy::BusyMembers;
 use crate::commit_timer::CommitTimer;
-use crate::placement::{BriefLeaders, Duties, Placement};
+use crate::placement::{BriefLeaders, Placement};
 use crate::published::MemberProgress;
+use crate::topology::Duties;
 
 #[derive(Default)]
 pub(crate) struct Leader {

@@ -61,6 +61,6 @@ mod transfers;
 
 pub use event::{Change, Effects, Event, EventBatch, Fatal, Proposal, Rejection, Reply, Ticket};
 pub use node::{Node, NodeConfig};
-pub use placement::Duties;
 pub use published::{MemberProgress, Published, SlowDisk};
 pub use retention::{Minimums, Unarchived};
+pub use topology::Duties;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::conditions::{Condition, Conditions};
 use crate::limits;
-use crate::topology::is_clearly_faster;
+use crate::topology::{Duties, is_clearly_faster};
 
 /// Why a leader hands over by itself. The text completes a log line.
 #[derive(Copy, Clone, Debug, Eq, PartialEq, thiserror::Error)]
@@ -27,15 +27,6 @@ pub enum Reason {
     Stalled,
     #[error("another member has a backup or compaction flag that this one lacks")]
     Duty,
-}
-
-/// The work that only a leader does, and only if it has the flags. The order makes backups count for more.
-#[derive(Copy, Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
-pub struct Duties {
-    /// `--backup-url`.
-    pub backup: bool,
-    /// `--auto-compaction-retention`.
-    pub compaction: bool,
 }
 
 /// What the leader knows about a voter, or about itself.

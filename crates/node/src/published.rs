@@ -15,7 +15,6 @@ use cetera_state::{EtcdFlags, StateHash};
 use cetera_storage::compression::Compression;
 use cetera_storage::vfs::Loss;
 
-use crate::conditions::{Conditions, Facts};
 use crate::freshness::{Freshness, Stale};
 use crate::history::HistoryStatus;
 use crate::migration::MigrationStatus;
@@ -38,6 +37,22 @@ pub struct SlowDisk {
     pub member: u64,
     /// The duration of a recent slow sync, or of the one in progress.
     pub latency_ms: u64,
+}
+
+/// The facts about a member that only its conditions need.
+#[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Facts {
+    pub is_reverted: bool,
+    pub is_corrupt: bool,
+    pub is_quota_full: bool,
+    pub is_disk_full: bool,
+    pub is_disk_slow: bool,
+    /// A sync takes longer than a request may.
+    pub is_disk_hung: bool,
+    /// It leads, and lacks the flags with which another voter would back up or compact.
+    pub drops_backup: bool,
+    pub drops_compaction: bool,
 }
 
 /// A member's state at one point in time. Readers on any thread may hold it indefinitely without blocking the writer.
@@ -132,14 +147,9 @@ pub struct Published {
 }
 
 impl Published {
-    /// Returns why this member is stale at `now_ms` on the node's clock, if it is. This is one input of [`Conditions`].
+    /// Returns why this member is stale at `now_ms` on the node's clock, if it is. This is one input of [`crate::conditions`].
     pub fn staleness(&self, now_ms: u64) -> Option<Stale> {
         self.freshness.staleness(self.no_leader_since_ms, now_ms)
-    }
-
-    /// Returns whether only a restart can make this member acknowledge writes again, and would lose nothing.
-    pub fn needs_restart(&self) -> bool {
-        self.timeless_conditions().any(|row| row.needs_restart)
     }
 
     /// Returns whether the applied state lists this member as a voter.
@@ -154,16 +164,6 @@ impl Published {
 
     pub fn is_replica(&self) -> bool {
         self.is_learner && is_replica_id(self.member_id)
-    }
-
-    /// Returns whether this member must not serve keys, because it is fenced or another history may have superseded it.
-    pub fn withholds_state(&self) -> bool {
-        self.timeless_conditions().any(|row| row.withholds_keys)
-    }
-
-    /// Returns the conditions for an effect that does not depend on the time.
-    fn timeless_conditions(&self) -> Conditions {
-        Conditions::of(self, 0)
     }
 }
 

@@ -61,11 +61,11 @@ use crate::history::HistoryFile;
 use crate::history::bootstrap;
 use crate::limits;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
-use crate::placement::Duties;
 use crate::replay::{Unannotated, decode, each_logged, replay_entry};
 use crate::retention::{Minimums, Unarchived};
 use crate::snapshot::SnapshotReceiver;
 use crate::standing::{Evidence, Patience};
+use crate::topology::Duties;
 
 #[derive(Clone, Debug)]
 pub struct Start {

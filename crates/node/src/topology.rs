@@ -6,7 +6,15 @@ use std::collections::BTreeMap;
 use cetera_proto::ceterapb::{Link, Pong, link::State};
 
 use crate::limits;
-use crate::placement::Duties;
+
+/// The work that only a leader does, and only if it has the flags. The order makes backups count for more.
+#[derive(Copy, Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Duties {
+    /// `--backup-url`.
+    pub backup: bool,
+    /// `--auto-compaction-retention`.
+    pub compaction: bool,
+}
 
 /// The voters, each with its own description if one is available.
 #[derive(Debug)]

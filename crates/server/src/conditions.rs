@@ -3,32 +3,21 @@
 mod files;
 mod inputs;
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cetera_config::Url;
 use cetera_node::auto::{Report, Topic, Warning};
 use cetera_node::conditions::{Condition, Finding};
-use cetera_services::usage::LimitKind;
 use cetera_tls::Expiry;
 
 pub(crate) use self::files::Files;
 pub(crate) use self::inputs::has_client_tls;
 use crate::node_thread::NodeHandle;
+use crate::observed::Observed;
 
 /// How long a limit is reported after its last rejection.
 const REJECTION_WINDOW: Duration = Duration::from_secs(30);
-
-/// The latest results of one member's background checks.
-#[derive(Clone, Default)]
-pub(crate) struct Observed {
-    /// The flags and paths that would make a restart fail.
-    unusable: Vec<String>,
-    expiring: Vec<Expiry>,
-    /// The time of each kind's last rejection, on the node's clock.
-    rejecting: BTreeMap<LimitKind, Duration>,
-}
 
 /// Dates the rejections since the last call, and forgets old ones. The memory monitor calls this every few seconds.
 pub(crate) fn sample_rejections(node: &NodeHandle) {

@@ -28,6 +28,7 @@ pub mod memory;
 pub mod metrics;
 mod migration;
 pub mod node_thread;
+mod observed;
 mod overview;
 pub mod peer;
 pub mod program;

@@ -7,9 +7,9 @@ use crate::auto::Policy;
 use crate::format::Format;
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
-use crate::placement::Duties;
 use crate::retention::{Minimums, Unarchived};
 use crate::standing::Evidence;
+use crate::topology::Duties;
 
 /// Settings that are fixed while a member runs.
 #[derive(Clone, Debug)]

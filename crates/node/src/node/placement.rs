@@ -13,9 +13,9 @@ use super::Node;
 use crate::conditions::Conditions;
 use crate::event::Effects;
 use crate::limits;
-use crate::placement::{Candidate, Duties, Pin, Placement, Reason, Rules};
+use crate::placement::{Candidate, Pin, Placement, Reason, Rules};
 use crate::published::MemberProgress;
-use crate::topology::{Topology, quorum_latency};
+use crate::topology::{Duties, Topology, quorum_latency};
 
 impl Node {
     /// Transfers leadership if another voter should lead. Called on every tick.

@@ -8,12 +8,11 @@ use cetera_state::State;
 use cetera_storage::compression::Compression;
 
 use super::{Mode, Node, NodeConfig, fatal, was_removed};
-use crate::conditions::Facts;
 use crate::event::{Effects, EventBatch, Fatal};
 use crate::freshness::Freshness;
 use crate::history::HistoryStatus;
 use crate::nospace::db_bytes;
-use crate::published::{MemberProgress, Published, SlowDisk};
+use crate::published::{Facts, MemberProgress, Published, SlowDisk};
 use crate::standing::Standing;
 
 /// The quota counts as used up if a put of this size would be rejected.

@@ -39,8 +39,8 @@ use tokio::sync::{Notify, oneshot};
 use super::lock;
 use super::process::Process;
 use super::work::{Pools, WorkKind};
-use crate::conditions::Observed;
 use crate::forecast::Forecast;
+use crate::observed::Observed;
 use crate::peer::{PeerNode, PeersHandle};
 use crate::requests::audit::{AuditLog, Line};
 
