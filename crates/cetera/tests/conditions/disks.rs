@@ -7,6 +7,7 @@ use cetera_testbed::Member;
 use cetera_testbed::wait::until;
 
 use super::{Trial, set_faults, start};
+use crate::ctl::Ctl as _;
 
 const HANG: &str = "sync_delay_us 3600000000";
 const RECOVER: &str = "sync_delay_us 0\nsync_error 0\nwrite_error 0\nno_free_space 0";
@@ -33,14 +34,18 @@ pub(super) fn the_only_disk_fails(trial: &mut Trial) {
     set_faults(member, RECOVER);
     trial.clears(member, &[C::DiskSlow, C::DiskHung, C::NoQuorum]);
 
+    // A failed write to the revision log would stop the member, so this one gets log entries but no keys.
+    let cluster = start(1, &[]);
+    let member = &cluster[0];
+    let append_until_affected = || until("an entry to fail", || member.ctl(&["alarm", "list"]).is_err());
     set_faults(member, "no_free_space 1\nwrite_error 28");
-    write_until_affected(member);
+    append_until_affected();
     trial.shows(member, &[C::LogFull, C::NoQuorum]);
     set_faults(member, RECOVER);
     trial.clears(member, &[C::LogFull, C::NoQuorum]);
 
     set_faults(member, "sync_error 5");
-    write_until_affected(member);
+    append_until_affected();
     trial.shows(member, &[C::LogFailed, C::NoQuorum]);
     set_faults(member, RECOVER);
     trial.clears(member.start(), &[C::LogFailed, C::NoQuorum]);
