@@ -1,5 +1,6 @@
 //! Defines gRPC statuses and classifies which ones can be retried.
 
+use cetera_proto::cause::Cause;
 pub use cetera_proto::grpc::Code;
 use std::fmt;
 
@@ -59,6 +60,12 @@ impl Status {
             Code::Unknown => self.message.ends_with("not a primary lessor") || self.message.contains("timed out"),
             _ => self.broken,
         }
+    }
+
+    /// Classifies the error.
+    #[doc(hidden)]
+    pub fn reason(&self) -> Cause {
+        Cause::of(&self.message)
     }
 
     /// Returns `true` if the token was rejected and a new one may be accepted.

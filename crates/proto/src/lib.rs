@@ -7,6 +7,8 @@
 #![forbid(unsafe_code)]
 #![allow(unreachable_pub)] // generated code
 
+#[doc(hidden)]
+pub mod cause;
 mod errors;
 pub mod grpc;
 pub mod services;

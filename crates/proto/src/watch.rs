@@ -3,6 +3,7 @@
 #[doc(hidden)]
 pub mod resumptions;
 
+use crate::cause::Cause;
 use crate::etcdserverpb::WatchResponse;
 
 /// The watch ID in responses that apply to the whole stream and in rejected create requests.
@@ -30,12 +31,12 @@ pub fn is_clientv3(user_agent: &[u8], has_api_version: bool) -> bool {
 /// Returns whether a watcher was canceled because it may have received wrong data (W-22). Older members give this reason
 /// without a compaction revision.
 pub fn is_invalidation(response: &WatchResponse) -> bool {
-    reason_message(&response.cancel_reason) == "etcdserver: corrupt cluster"
+    Cause::of(&response.cancel_reason) == Cause::Corrupt
 }
 
 /// Returns the message of a cancel reason, which may be a formatted gRPC error (W-7).
 pub fn reason_message(reason: &str) -> &str {
-    reason.split_once(" desc = ").map_or(reason, |(_, message)| message)
+    crate::cause::unwrapped(reason)
 }
 
 #[cfg(test)]
