@@ -23,7 +23,7 @@ use crate::{
     hash::{CompactionHash, remember},
     query::Bounds,
     range::Reading,
-    tree::Tree,
+    tree::{Totals, Tree},
     view::{HashKv, View, compaction_feed::Lineage},
 };
 
@@ -123,6 +123,19 @@ impl Store {
     /// Counts the keys from `key` to `end`, using etcd's range convention. O(log n).
     pub fn key_count(&self, key: &[u8], end: &[u8]) -> u64 {
         self.reading(self.current).count(Bounds::new(key, end), self.current)
+    }
+
+    /// Like [`View::totals`].
+    pub fn totals(&self, key: &[u8], end: &[u8]) -> Totals {
+        match Bounds::new(key, end) {
+            Bounds::Span(start, end) => self.index.totals(start, end),
+            Bounds::Single(key) => self.index.get(key).map(|entry| Totals::of(&entry.newest())).unwrap_or_default(),
+        }
+    }
+
+    /// Returns the lengths of the live keys from `key` to `end`, using etcd's range convention.
+    pub fn key_lengths<'a>(&'a self, key: &'a [u8], end: &'a [u8]) -> impl Iterator<Item = usize> {
+        self.reading(self.current).live(Bounds::new(key, end), self.current).map(|(key, _)| key.len())
     }
 
     /// Returns a reader at revision `current`, which is the last committed revision or that of the open transaction.

@@ -57,8 +57,12 @@ pub(crate) struct Checkpoints {
     /// Directory number of the state's revision log.
     log: u32,
     rewrite: Rewrite,
-    /// After a failure, no rewrite or checkpoint is scheduled before this time.
+    /// After a failure, no checkpoint is scheduled before this time.
     pause_until_ms: u64,
+    /// The same for rewrites. A checkpoint must not wait for it, because it may free the space that they lack.
+    rewrite_from_ms: u64,
+    /// See [`Checkpoints::set_interval_max`].
+    interval_max: u64,
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -96,6 +100,8 @@ impl Checkpoints {
             log,
             rewrite: Rewrite::Idle,
             pause_until_ms: 0,
+            rewrite_from_ms: 0,
+            interval_max: u64::MAX,
         }
     }
 
@@ -123,6 +129,11 @@ impl Checkpoints {
         self.room_bytes = (bytes / SPACE_SHARE).min(limits::CHECKPOINT_BULK_BYTES_MAX);
     }
 
+    /// Sets the log bytes after which the disk space calls for a checkpoint.
+    pub(crate) fn set_interval_max(&mut self, bytes: u64) {
+        self.interval_max = bytes;
+    }
+
     /// Returns how many bytes of retired segments may await a checkpoint on a disk with this much spare space.
     pub(crate) fn retired_allowance(&self, view: &View, spare_bytes: u64) -> u64 {
         (self.expected_bytes(view) * RETIRED_BYTES_PER_INDEX_BYTE).min(spare_bytes / SPACE_SHARE)
@@ -142,8 +153,11 @@ impl Checkpoints {
     /// While no rewrite is running, one is also due if retired segments block further rewrites, or, after a delay, if
     /// it would free its own size in them. Without writes, nothing else would ever free them.
     pub(crate) fn is_due(&self, store: &Store, view: &View, now_ms: u64) -> bool {
-        if self.is_in_progress() || now_ms < self.pause_until_ms {
+        if self.is_in_progress() || now_ms < self.pause_until_ms || store.log().usage().lacks_space {
             return false;
+        }
+        if self.log_bytes >= self.interval_max {
+            return true;
         }
         let (log, reclaimable) = (store.log(), store.log().reclaimable_bytes());
         let rests = self.rewrite == Rewrite::Idle && !store.is_relocating();
@@ -227,11 +241,15 @@ impl Checkpoints {
     pub(crate) fn failed(&mut self, view: &View, now_ms: u64) {
         self.phase = CheckpointPhase::Idle;
         self.expedite(view);
-        self.pause(now_ms);
+        self.pause_until_ms = now_ms + limits::REWRITE_RETRY_MS;
     }
 
     pub(crate) fn may_rewrite(&self, now_ms: u64) -> bool {
-        self.rewrite == Rewrite::Idle && now_ms >= self.pause_until_ms
+        self.rewrite == Rewrite::Idle && now_ms >= self.pause_until_ms.max(self.rewrite_from_ms)
+    }
+
+    pub(crate) fn is_rewriting(&self) -> bool {
+        self.rewrite == Rewrite::Copying
     }
 
     pub(crate) fn rewriting(&mut self) {
@@ -245,12 +263,7 @@ impl Checkpoints {
 
     pub(crate) fn rewrite_failed(&mut self, now_ms: u64) {
         self.rewrite = Rewrite::Idle;
-        self.pause(now_ms);
-    }
-
-    /// Delays the next attempt after a failure such as a full disk.
-    fn pause(&mut self, now_ms: u64) {
-        self.pause_until_ms = now_ms + limits::REWRITE_RETRY_MS;
+        self.rewrite_from_ms = now_ms + limits::REWRITE_RETRY_MS;
     }
 
     /// Records that the state was replaced by the checkpoint at `index` over revision log `log`. Returns true if this

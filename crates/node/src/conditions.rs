@@ -117,6 +117,8 @@ impl Conditions {
                 (member.directory_loss.is_some(), C::DirectoryLost),
                 (member.awaits_space, C::LogFull),
                 (member.log_failed, C::LogFailed),
+                (facts.snapshot_lacks_bytes > 0, C::SnapshotSpace),
+                (facts.is_behind_for_space, C::DiskBehind),
                 (facts.is_disk_full && member.disk_stalled, C::DiskFullAlone),
                 (facts.is_disk_full, C::DiskFull),
                 (member.disk_stalled, C::DiskStalled),

@@ -20,7 +20,7 @@ pub(crate) struct Disks {
     /// The last status of each member that sends one.
     others: BTreeMap<u64, DiskStatus>,
     slow: Arc<Vec<SlowDisk>>,
-    /// Whether writes that grow the store are rejected for lack of space.
+    /// Whether this disk has no room for puts.
     pub(crate) is_full: bool,
     /// See [`crate::Published::awaits_space`].
     pub(crate) awaits_space: bool,
@@ -100,7 +100,7 @@ mod tests {
         assert!(!run(&mut disks, 1, 9));
         assert!(run(&mut disks, 500, 100));
         assert!(run(&mut disks, 1, 49));
-        assert_eq!(disks.own(), DiskStatus { latency_ms: 1, slow_ms: 500, is_full: false });
+        assert_eq!(disks.own(), DiskStatus { latency_ms: 1, slow_ms: 500, ..DiskStatus::default() });
         assert!(!run(&mut disks, 1, 1));
     }
 }

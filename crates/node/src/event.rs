@@ -222,6 +222,10 @@ pub enum Rejection {
     Corrupt,
     /// E: Unhealthy. After the removal, the quorum would depend on an unreliable member. Nothing was logged.
     WeakensQuorum,
+    /// E: NoSpace. The tombstones of a delete do not fit, although those of a smaller one may. Nothing was logged.
+    NoSpaceToDelete,
+    /// E: Unhealthy. This member has no space to follow the leader, so it would not learn the result.
+    Behind,
 }
 
 /// The response to a ticket.

@@ -21,13 +21,13 @@ use cetera_storage::datadir;
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::{LogManifest, LogReader, RemoveJob, RewriteDone, SyncJob, WriteJob};
 use cetera_storage::vfs::{File, Vfs};
-use cetera_storage::wal::WalReader;
+use cetera_storage::wal::{WalReader, ballast};
 
 use crate::checkpoint_sink::Sink;
-use crate::disk_space::DiskSpace;
 use crate::evidence::{self, SaveState};
 use crate::replay::{decode, each_logged};
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
+use crate::space::DiskSpace;
 
 /// Revision log bytes that one scrub job reads. Reads for lagging members queue behind it.
 const SCRUB_BYTES: u64 = 8 << 20;
@@ -83,6 +83,13 @@ pub enum Job {
     },
     /// Marks the data directory as one that may hold compressed data.
     RaiseFormat,
+    /// Fills the write-ahead log's ballast.
+    HoldSpace {
+        bytes: u64,
+        seed: u64,
+    },
+    /// Frees the checkpoint's copy and half of the ballast, so that reclamation can start on a full disk.
+    ReleaseSpace,
 }
 
 /// The work that waits for a [`Job::Load`].
@@ -145,6 +152,8 @@ impl fmt::Debug for Job {
             Self::Quarantine(_) => f.write_str("Quarantine"),
             Self::RemoveOlder { index, log, .. } => write!(f, "RemoveOlder({index}, {log})"),
             Self::RaiseFormat => f.write_str("RaiseFormat"),
+            Self::HoldSpace { .. } => f.write_str("HoldSpace"),
+            Self::ReleaseSpace => f.write_str("ReleaseSpace"),
         }
     }
 }
@@ -180,7 +189,7 @@ impl Work {
 }
 
 pub enum JobDone {
-    /// The records were written, unless there is an error.
+    /// The records were written or wait for space, unless there is an error.
     RecordsWritten {
         log: u32,
         error: Option<String>,
@@ -224,6 +233,8 @@ pub enum JobDone {
         error: String,
     },
     FormatRaised,
+    /// Space was held back or released, as far as possible.
+    SpaceAdjusted,
 }
 
 impl fmt::Debug for JobDone {
@@ -245,6 +256,7 @@ impl fmt::Debug for JobDone {
             Self::Scrubbed(_) => f.write_str("Scrubbed"),
             Self::Failed { what, error } => write!(f, "Failed({}: {error})", what.name()),
             Self::FormatRaised => f.write_str("FormatRaised"),
+            Self::SpaceAdjusted => f.write_str("SpaceAdjusted"),
         }
     }
 }
@@ -262,7 +274,8 @@ impl Job {
     pub fn run(self, vfs: &Arc<dyn Vfs>, checkpoints: &Path) -> JobDone {
         match self {
             Self::WriteRecords { log, job } => {
-                JobDone::RecordsWritten { log, error: job.run().err().map(|error| error.to_string()) }
+                let error = job.run().err().filter(|error| !error.is_no_space());
+                JobDone::RecordsWritten { log, error: error.map(|error| error.to_string()) }
             }
             Self::Load(cold, loader) => {
                 cold.load();
@@ -277,6 +290,15 @@ impl Job {
             },
             Self::MeasureDisk => {
                 JobDone::Measured(DiskSpace { loss: vfs.loss(), ..DiskSpace::at(vfs.as_ref(), checkpoints) })
+            }
+            Self::HoldSpace { bytes, seed } => {
+                let _ = ballast::fill(vfs.as_ref(), &checkpoints.with_file_name(datadir::WAL), bytes, seed);
+                JobDone::SpaceAdjusted
+            }
+            Self::ReleaseSpace => {
+                let _ = checkpoint::remove_copies(vfs, checkpoints);
+                let _ = ballast::halve(vfs.as_ref(), &checkpoints.with_file_name(datadir::WAL));
+                JobDone::SpaceAdjusted
             }
             Self::SyncLog(sync) => match sync.run() {
                 Ok(()) => JobDone::LogSynced,
@@ -385,8 +407,10 @@ fn write_checkpoint(
     let path = sink.0.finish().map_err(|error| error.to_string())?;
     let bytes = vfs.open(&path).and_then(|file| file.len()).unwrap_or(0);
     // Copy the new checkpoint before removing the old one, so that one of them always has two copies.
-    let _ = checkpoint::keep_copy(vfs, dir, index, log);
+    let copied = checkpoint::keep_copy(vfs, dir, index, log);
     let _ = checkpoint::remove_older(vfs.as_ref(), dir, index, log);
+    // The copy may fit only now.
+    let _ = copied.or_else(|_| checkpoint::keep_copy(vfs, dir, index, log));
     // If the files cannot be opened, the snapshot is requested again.
     let snapshot = snapshot.and_then(|new| files_of(vfs, &path, &manifest, new).ok());
     Ok((bytes, manifest, snapshot.map(Arc::new)))

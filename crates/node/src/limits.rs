@@ -115,7 +115,7 @@ pub(crate) const RECENT_LOG_MS: u64 = 3 * 60 * 1_000;
 /// could use without reaching the reserve.
 pub const SILENT_SPACE_SHARE: u64 = 4;
 
-/// The same divisor for members that are catching up, snapshot receivers and the archive.
+/// The same divisor for members that are catching up and for snapshot receivers.
 pub const FOLLOWING_SPACE_SHARE: u64 = 2;
 
 /// Maximum number of exports that wait for the log. Each pins a state.

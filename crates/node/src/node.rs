@@ -37,6 +37,7 @@ mod placement;
 mod propose;
 mod publish;
 mod reads;
+mod space;
 mod stall;
 mod standing;
 mod transfer;
@@ -56,6 +57,7 @@ use cetera_state::State;
 pub(crate) use self::config::Disk;
 pub use self::config::NodeConfig;
 use self::publish::{NodeStatus, published_state};
+use self::space::Space;
 pub use self::stall::BUSY_CONTEXT;
 use crate::apply_queue::ApplyQueue;
 use crate::checkpoints::Checkpoints;
@@ -85,6 +87,7 @@ use crate::read::Reads;
 use crate::record_writer::RecordWriter;
 use crate::retention::Retention;
 use crate::snapshot::{IncomingSnapshots, OutgoingSnapshots};
+use crate::space::account::Account;
 use crate::standing::{Evidence, Standing};
 use crate::transfers::Transfers;
 
@@ -135,6 +138,7 @@ pub struct Node {
     checkpoints: Checkpoints,
     retention: Retention,
     format: Format,
+    space: Space,
     space_monitor: SpaceMonitor,
     outgoing: OutgoingSnapshots,
     incoming: IncomingSnapshots,
@@ -248,6 +252,7 @@ impl Node {
                 disk.unarchived,
             ),
             format: disk.format,
+            space: Space::new(Account::new(disk.budget, disk.snapshot_need, state.store().log().usage())),
             space_monitor: SpaceMonitor::new(config.nospace_clear_below),
             outgoing: OutgoingSnapshots::new(member_id ^ nonce.rotate_left(21)),
             incoming: IncomingSnapshots::default(),
@@ -264,7 +269,8 @@ impl Node {
         node.annotate_entries();
         // The member is new, so it has no effects to perform.
         node.settle_standing(&mut Effects::default());
-        node.settle_history()?;
+        node.update_room();
+        node.settle_history(&mut Effects::default())?;
         node.publish(&mut Effects::default())?;
         if disk.needs_checkpoint {
             node.checkpoints.expedite(&node.published.view);
@@ -326,20 +332,6 @@ impl Node {
         }
     }
 
-    /// Reports the free space above the reserve on the write-ahead log's disk, and whether the store's disk is nearly
-    /// full. If it is, the node reclaims space that it would otherwise leave.
-    pub fn set_disk_space(&mut self, wal_spare_bytes: i64, is_low: bool) {
-        self.retention.set_sizes(wal_spare_bytes, self.state.store().log().live_bytes());
-        self.checkpoints.set_log_capacity(self.retention.capacity_bytes());
-        self.state.store_mut().set_low_on_space(is_low);
-    }
-
-    /// Reports the space that the store can use before its disk is nearly full.
-    pub(crate) fn set_store_space(&mut self, spare_bytes: u64) {
-        let allowance = self.checkpoints.retired_allowance(&self.published.view, spare_bytes);
-        self.state.store_mut().log_mut().allow_retired(allowance);
-    }
-
     /// Starts an election immediately. Used by a sole voter, which has no reason to wait.
     pub fn campaign(&mut self) {
         self.group.campaign();
@@ -385,7 +377,7 @@ impl Node {
         if self.broadcast_commit_before_slow_apply(effects) {
             self.process_ready(effects)?;
         }
-        self.peers.save().map_err(fatal)
+        self.save_history(effects)
     }
 
     /// Runs the second half of a step: applies committed entries, serves reads and leases, and publishes the state.
@@ -461,11 +453,12 @@ impl Node {
         if slices {
             self.slices(effects)?;
         }
+        self.update_room();
         self.background(effects)?;
         effects.tally.renewed = self.leases.take_renewed();
         self.note_applied_changes(u64::from(effects.tally.revoked));
         // Last, make a new history ID durable before any message carries it, and publish everything applied above.
-        self.settle_history()?;
+        self.settle_history(effects)?;
         self.publish(effects)?;
         // Publishing has flushed this step's records.
         self.write_records(effects);

@@ -27,6 +27,8 @@ pub enum Reason {
     Stalled,
     #[error("another member has a backup or compaction flag that this one lacks")]
     Duty,
+    #[error("this member is running out of disk space")]
+    Space,
 }
 
 /// What the leader knows about a voter, or about itself.
@@ -46,6 +48,8 @@ pub(crate) struct Candidate {
     pub(crate) has_known_duties: bool,
     /// Whether it keeps up with the log and would win an election quickly. Writes wait until it has won.
     pub(crate) is_ready: bool,
+    /// Whether it is the leader, and will soon be unable to store the writes that the others have room for.
+    pub(crate) lacks_space: bool,
 }
 
 impl Candidate {
@@ -95,6 +99,8 @@ fn reason(leader: &Candidate, other: &Candidate, is_pinned: bool, rules: Rules) 
     let may_cut_off = other.reach.is_some() && other.reach < leader.reach && !leader.is_hung();
     if is_slow && !may_cut_off && other.disk_ms * limits::HANDOVER_FACTOR <= leader.disk_ms {
         Some(Reason::Disk)
+    } else if leader.lacks_space && !may_cut_off && !other.conditions.is_unreliable() {
+        Some(Reason::Space)
     } else if other.reach > leader.reach {
         (!other.conditions.is_unreliable()).then_some(Reason::Reach)
     } else if other.reach < leader.reach || is_pinned || !other.is_healthy() {
@@ -212,6 +218,10 @@ impl Placement {
             Reason::Disk => {
                 let elections = if leader.is_hung() { limits::STALL_ELECTIONS } else { limits::HANDOVER_ELECTIONS };
                 now_ms >= self.since_ms.max(self.attempted_ms) + elections * rules.election_ms
+            }
+            Reason::Space => {
+                self.evidence_ms[&successor.member] >= rules.election_ms.min(limits::HANDOVER_EVIDENCE_MS)
+                    && now_ms >= retry_ms
             }
             Reason::Reach | Reason::Stalled => has_lasted && now_ms >= retry_ms,
             // The duty is not performed meanwhile, so a long streak must not postpone this.

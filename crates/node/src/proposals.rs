@@ -227,6 +227,13 @@ impl Proposals {
         waiter.map(|waiter| waiter.ticket)
     }
 
+    /// Takes the waiter of a write that the leader has refused.
+    pub(crate) fn refused(&mut self, id: u64) -> Option<Ticket> {
+        let waiter = self.waiters.take(id)?;
+        self.window.settle(waiter.sent);
+        Some(self.release(waiter))
+    }
+
     fn release(&mut self, waiter: Waiter) -> Ticket {
         self.shares.release(waiter.flow, waiter.bytes, waiter.is_bulk);
         waiter.ticket

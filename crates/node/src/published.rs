@@ -39,7 +39,7 @@ pub struct SlowDisk {
     pub latency_ms: u64,
 }
 
-/// The facts about a member that only its conditions need.
+/// The facts about a member that its conditions and its limits on space need.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Facts {
@@ -53,6 +53,16 @@ pub struct Facts {
     /// It leads, and lacks the flags with which another voter would back up or compact.
     pub drops_backup: bool,
     pub drops_compaction: bool,
+    /// It has no space for the leader's entries.
+    pub is_behind_for_space: bool,
+    /// The additional space that it needs to receive a snapshot.
+    pub snapshot_lacks_bytes: u64,
+    /// It has halted for lack of space, and now has some.
+    pub can_reopen: bool,
+    /// See [`crate::space::Budget::reserve`].
+    pub reserve_bytes: u64,
+    /// The largest quota that a quorum of voters has, and a voter with that quota. `None` if too few have reported.
+    pub voters_quota: Option<(u64, u64)>,
 }
 
 /// A member's state at one point in time. Readers on any thread may hold it indefinitely without blocking the writer.

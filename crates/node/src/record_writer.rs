@@ -39,7 +39,10 @@ impl RecordWriter {
     /// the log's directory number, and its records come from entries up to `applied_index`.
     pub(crate) fn begin_if_due(&mut self, log: &mut RevLog, number: u32, applied_index: u64, now_ms: u64) {
         let bytes_min = if now_ms >= self.due_ms { 1 } else { self.batch_bytes };
-        if self.write.is_none() && log.unwritten_bytes() >= bytes_min {
+        if self.write.is_none()
+            && log.unwritten_bytes() >= bytes_min
+            && (now_ms >= self.due_ms || !log.usage().lacks_space)
+        {
             let job = Job::WriteRecords { log: number, job: log.write_job() };
             self.write = Some(Write { since_ms: now_ms, index: applied_index, held: Some(job) });
             self.due_ms = now_ms + self.interval_ms;

@@ -64,6 +64,7 @@ use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{Unannotated, decode, each_logged, replay_entry};
 use crate::retention::{Minimums, Unarchived};
 use crate::snapshot::SnapshotReceiver;
+use crate::space::Budget;
 use crate::standing::{Evidence, Patience};
 use crate::topology::Duties;
 
@@ -126,6 +127,13 @@ pub struct Start {
     pub quota_bytes: Option<u64>,
     /// Whether to compress once the feature level allows it. The caller is responsible for raising that level.
     pub compression: bool,
+}
+
+impl Start {
+    /// Returns the space budget for these segment sizes.
+    pub fn budget(&self) -> Budget {
+        Budget::new(self.log.segment_bytes, self.wal.segment_bytes)
+    }
 }
 
 impl Default for Start {
@@ -280,6 +288,9 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let metadata = Metadata::decode(recovered.metadata.clone()).map_err(storage)?;
     let mut corrupt = Corruption { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
     let mut applied_state = restore(vfs, &data_dir, &start, reader, &mut corrupt)?;
+    // The replay then succeeds on a full disk.
+    applied_state.store_mut().log_mut().defer_writes().map_err(storage)?;
+    let budget = start.budget();
     let mut format = Format::new(Compression::new(start.compression));
     wal.set_compression(format.compression.clone());
     // The replay must fit in the space that the original writes took, even if compression has been turned off since.
@@ -412,7 +423,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         true => Trust::Faulty,
     };
     let (next_log, interrupted) = remove_leftovers(vfs.as_ref(), &data_dir, checkpoint)?;
-    let mut snapshots = SnapshotReceiver::new(vfs.clone(), &data_dir, start.log, start.limits, next_log, &interrupted);
+    let mut snapshots =
+        SnapshotReceiver::new(vfs.clone(), &data_dir, start.log, start.limits, budget, next_log, &interrupted);
     // A sole voter will not receive a snapshot.
     snapshots.review_found(is_alone);
     let kept = |share| start.laggard_log_bytes.unwrap_or(start.wal.max_bytes / share);
@@ -433,6 +445,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         history_file,
         evidence: Evidence::new(patience, stop),
         format,
+        budget,
+        snapshot_need: snapshots.need(),
         log,
         trust,
         replayed_bytes,
@@ -645,6 +659,7 @@ fn replay(
     each_logged(log, next, through, |entry| {
         let entry = &unannotated.complete(state_machine, entry)?;
         bytes += log_bytes(entry);
+        state_machine.store_mut().log_mut().write_what_fits().map_err(storage)?;
         if entry.kind == EntryKind::Normal && corrupt.found.is_some() {
             state_machine.skip(entry.index, entry.term, &entry.data);
             return Ok(());
@@ -654,5 +669,7 @@ fn replay(
             applied => applied.map(|()| after_each(state_machine)).map_err(state),
         }
     })?;
+    let records = state_machine.store_mut().log_mut();
+    records.flush().and_then(|()| records.write_what_fits()).map_err(storage)?;
     Ok(bytes)
 }

@@ -121,6 +121,11 @@ impl Retention {
         self.space_bytes.min(self.following_bytes.saturating_mul(limits::FOLLOWING_LOG_SHARE))
     }
 
+    /// Returns the most log that the disk can spare for inactive members and the archive.
+    pub(crate) fn optional_bytes(&self) -> u64 {
+        self.space_bytes / limits::SILENT_SPACE_SHARE
+    }
+
     pub(crate) fn following_bytes(&self) -> u64 {
         self.limit(true, false)
     }
@@ -132,10 +137,7 @@ impl Retention {
                 self.minimums.following_bytes.max(2 * self.store_bytes),
                 self.following_bytes.min(self.space_bytes / limits::FOLLOWING_SPACE_SHARE),
             ),
-            false => (
-                self.minimums.silent_bytes.max(self.store_bytes),
-                self.silent_bytes.min(self.space_bytes / limits::SILENT_SPACE_SHARE),
-            ),
+            false => (self.minimums.silent_bytes.max(self.store_bytes), self.silent_bytes.min(self.optional_bytes())),
         };
         if is_recent { allowed } else { allowed.min(worthwhile) }
     }

@@ -43,12 +43,12 @@ pub use self::inbox::{Inbox, Next};
 pub use self::log::{Appended, DISK_FULL_RETRY, DiskSteps, LogWriter, Written, put_back};
 pub use self::log_space::{LogSpace, write_bytes};
 pub use self::stepper::{Options, Stepper};
-pub use crate::disk_space::DiskSpace;
 use crate::event::{Effects, Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
 use crate::job::Job;
 use crate::node::Node;
 use crate::published::Published;
 use crate::snapshot::SnapshotSend;
+pub use crate::space::DiskSpace;
 use crate::tally::Tally;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -87,6 +87,11 @@ pub trait Environment {
 
     /// See [`LogSpace::has`].
     fn has_log_space(&self, bytes: u64) -> bool;
+
+    /// Without this, the node knows only whether a small write fits.
+    fn log_space(&self) -> Option<&LogSpace> {
+        None
+    }
 
     /// If [`LogSpace::is_full`], runs [`LogWriter::find_space`] on a background thread.
     fn find_log_space(&mut self);

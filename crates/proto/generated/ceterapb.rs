@@ -445,7 +445,7 @@ pub struct PeerMessage {
     /// Older releases send none.
     #[prost(message, optional, tag = "9")]
     pub disk: ::core::option::Option<DiskStatus>,
-    #[prost(oneof = "peer_message::Body", tags = "3, 4, 5, 6, 7, 10, 11, 12")]
+    #[prost(oneof = "peer_message::Body", tags = "3, 4, 5, 6, 7, 10, 11, 12, 13")]
     pub body: ::core::option::Option<peer_message::Body>,
 }
 /// Nested message and enum types in `PeerMessage`.
@@ -464,13 +464,15 @@ pub mod peer_message {
         /// member that proposed it, even if a third member forwarded the proposal.
         #[prost(uint64, tag = "7")]
         ChangeRefused(u64),
-        /// Older releases ignore these three.
+        /// Older releases ignore these four.
         #[prost(message, tag = "10")]
         Ping(super::Ping),
         #[prost(message, tag = "11")]
         Pong(super::Pong),
         #[prost(message, tag = "12")]
         BulkPing(super::BulkPing),
+        #[prost(message, tag = "13")]
+        Refusal(super::Refusal),
     }
 }
 /// Requests a Pong, to measure the link.
@@ -569,9 +571,45 @@ pub struct DiskStatus {
     /// While the disk counts as slow, its most recent high latency. Otherwise 0.
     #[prost(uint32, tag = "2")]
     pub slow_ms: u32,
-    /// Whether the sender rejects writes for lack of space.
+    /// Whether the sender's disk has no room for puts.
     #[prost(bool, tag = "3")]
     pub is_full: bool,
+    /// Older releases send none, and appends may omit it.
+    #[prost(message, optional, tag = "4")]
+    pub room: ::core::option::Option<Room>,
+}
+/// What a member can still store.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Room {
+    /// The last entry that these figures include.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// The space above the reserve.
+    #[prost(uint64, tag = "2")]
+    pub put_bytes: u64,
+    /// The space that tombstones may take.
+    #[prost(uint64, tag = "3")]
+    pub delete_bytes: u64,
+    /// The space that any entries may take before the member stops following.
+    #[prost(uint64, tag = "4")]
+    pub entry_bytes: u64,
+    /// The member takes no more entries until it has space.
+    #[prost(bool, tag = "5")]
+    pub is_behind: bool,
+    /// The additional space that the last snapshot would need.
+    #[prost(uint64, tag = "6")]
+    pub snapshot_lacks_bytes: u64,
+    /// The member's --quota-backend-bytes, unless that is disabled.
+    #[prost(uint64, optional, tag = "7")]
+    pub quota_bytes: ::core::option::Option<u64>,
+}
+/// The request IDs of forwarded writes that the leader has not appended, for lack of space.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Refusal {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub puts: ::prost::alloc::vec::Vec<u64>,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub deletes: ::prost::alloc::vec::Vec<u64>,
 }
 /// Identifies the sender's history. The receiver ignores messages from another history.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

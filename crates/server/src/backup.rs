@@ -30,7 +30,7 @@ use cetera_state::member::Member;
 pub(crate) use self::seed::Seed;
 use self::source::NodeSource;
 pub(crate) use self::target::Target;
-use crate::bootstrap::{Machine, Running};
+use crate::bootstrap::Running;
 use crate::metrics;
 use crate::node_thread::NodeHandle;
 
@@ -75,7 +75,6 @@ impl Backup {
         Target { settings, store, cipher, .. }: Target,
         config: &Config,
         running: &Running,
-        machine: &Machine,
     ) -> Result<Backup, String> {
         let url = flags::shown("backup-url", &settings.url);
         log::info!("starting continuous backup", "url" = url, "encrypted" = cipher.is_some());
@@ -94,7 +93,7 @@ impl Backup {
             let can_decrypt = cipher.as_ref().is_none_or(|it| it.can_decrypt());
             Arc::new(AutoRestore { can_decrypt, listed, is_partial: AtomicBool::new(false) })
         });
-        let source = NodeSource::new(running, machine, Duration::from_millis(config.request_timeout_ms()));
+        let source = NodeSource::new(running, Duration::from_millis(config.request_timeout_ms()));
         let archiver = Arc::new(Archiver::new(Arc::new(source), store, cipher, options));
         let prospects = metrics::backup::AutoRestore { obstacle: None, is_partial: false };
         metrics::backup::set(archiver.status(), auto_restore.as_ref().map(|_| prospects));

@@ -7,7 +7,7 @@ use cetera_config::Config;
 use cetera_node::recovery::Start;
 use cetera_storage::vfs::Vfs;
 
-use crate::bootstrap::{Machine, Running};
+use crate::bootstrap::Running;
 
 pub(crate) enum Target {}
 
@@ -50,7 +50,7 @@ impl Seed {
 pub(crate) enum Backup {}
 
 impl Backup {
-    pub(crate) fn start(target: Target, _: &Config, _: &Running, _: &Machine) -> Result<Backup, String> {
+    pub(crate) fn start(target: Target, _: &Config, _: &Running) -> Result<Backup, String> {
         match target {}
     }
 

@@ -26,6 +26,7 @@ use cetera_node::auto::{Exposure, Policy, check_identity};
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Report, Start};
 use cetera_node::snapshot::SnapshotReceiver;
+use cetera_node::space::Budget;
 use cetera_node::standing::Patience;
 use cetera_node::{Published, Unarchived};
 use cetera_peer::inquiry::Inquiry;
@@ -91,9 +92,8 @@ impl Machine {
         }
     }
 
-    /// Returns the free disk space that both logs need to create their next files.
-    pub(crate) fn reserve_bytes(&self) -> u64 {
-        self.log_segment_bytes + 2 * self.wal_segment_bytes
+    pub(crate) fn budget(&self) -> Budget {
+        Budget::new(self.log_segment_bytes, self.wal_segment_bytes)
     }
 }
 
@@ -262,7 +262,7 @@ pub(crate) fn start_with(
         peers,
         sync: !config.unsafe_no_fsync,
         stay_awake: config.stay_awake,
-        reserve_bytes: machine.reserve_bytes(),
+        reserve_bytes: machine.budget().base,
         response_threads: machine.cores,
         logins: Arc::new(Logins::new(LoginOptions {
             tokens,

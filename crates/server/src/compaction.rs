@@ -28,7 +28,7 @@ use prost::Message as _;
 
 use self::plan::{Plan, Saved};
 use crate::bootstrap::Machine;
-use crate::forecast::{Forecaster, SegmentBytes, history_bytes};
+use crate::forecast::{Forecaster, history_bytes};
 use crate::proposer::{ProposeError, Proposer};
 
 /// The file in `member` that keeps the plan across restarts.
@@ -75,12 +75,7 @@ pub(crate) fn start(proposer: Proposer, config: &Config, machine: &Machine) -> i
         member_dir: config.data_dir.join("member"),
         retention: config.auto_compaction,
         quota_bytes: config.quota_bytes.filter(|_| config.compact_when_full),
-        forecaster: Forecaster::new(
-            config,
-            Arc::clone(&machine.vfs),
-            machine.reserve_bytes(),
-            SegmentBytes { wal: machine.wal_segment_bytes, store: machine.log_segment_bytes },
-        ),
+        forecaster: Forecaster::new(config, Arc::clone(&machine.vfs), machine.budget()),
         election_ms: config.election_ms,
     };
     std::thread::Builder::new().name("cetera-compact".into()).spawn(move || housekeeper.run())

@@ -160,6 +160,10 @@ impl File for FaultyFile {
         after_sync(self.0.sync_data())
     }
 
+    fn expect_len(&self, len: u64) {
+        self.0.expect_len(len);
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.0.set_len(len)
     }

@@ -5,7 +5,7 @@ mod tests;
 mod trend;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use cetera_formats::printable;
 use cetera_mvcc::View;
 use cetera_node::Published;
 use cetera_node::auto::{Report, Topic, Warning};
+use cetera_node::space::Budget;
 use cetera_storage::compression::Part;
 use cetera_storage::datadir;
 use cetera_storage::vfs::Vfs;
@@ -111,14 +112,14 @@ pub(crate) struct Forecaster {
     /// The directories of the write-ahead log and of the store, and the space that each must keep free.
     dirs: [PathBuf; 2],
     reserve_bytes: u64,
-    segments: SegmentBytes,
+    budget: Budget,
     quota_bytes: Option<u64>,
     /// History does not count toward an outage that is further away than this, because compaction will come first.
     history_horizon: Duration,
     store: Trend,
     live: Trend,
     disks: [Trend; 2],
-    /// The space that the segments of both logs take.
+    /// The space that the segments of the write-ahead log take.
     allocation: Trend,
     /// [`Published::retained_log_bytes`] at the last sample.
     retained: u64,
@@ -130,14 +131,8 @@ pub(crate) struct Forecaster {
     next_baseline: Option<(Sizes, u64)>,
 }
 
-/// The sizes in which the write-ahead log and the store allocate disk space.
-pub(crate) struct SegmentBytes {
-    pub(crate) wal: u64,
-    pub(crate) store: u64,
-}
-
 impl Forecaster {
-    pub(crate) fn new(config: &Config, vfs: Arc<dyn Vfs>, reserve_bytes: u64, segments: SegmentBytes) -> Forecaster {
+    pub(crate) fn new(config: &Config, vfs: Arc<dyn Vfs>, budget: Budget) -> Forecaster {
         let member = config.data_dir.join("member");
         let history_horizon = match config.auto_compaction {
             _ if config.compact_when_full => Duration::ZERO,
@@ -147,8 +142,8 @@ impl Forecaster {
         Forecaster {
             vfs,
             dirs: [member.join(datadir::WAL), member],
-            reserve_bytes,
-            segments,
+            reserve_bytes: budget.reserve(),
+            budget,
             quota_bytes: config.quota_bytes,
             history_horizon,
             store: Trend::default(),
@@ -166,6 +161,7 @@ impl Forecaster {
     pub(crate) fn sample(&mut self, published: &Published, now: Duration, forecast: &Forecast) {
         let (bytes, history) = (published.db_bytes, history_bytes(published));
         self.ratio = published.compression.totals(Part::Store).ratio().unwrap_or(1.0);
+        self.reserve_bytes = published.facts.reserve_bytes;
         self.store.record(now, bytes as i64);
         self.live.record(now, (bytes - history) as i64);
         let history_percent = (100 * history / bytes.max(1)) as u32;
@@ -209,22 +205,16 @@ impl Forecaster {
 
     /// Warns if compression has let a store of `bytes` outgrow the space that a restore in its place would have.
     fn restore_warning(&self, bytes: u64, saved: u64, is_automatic: bool) -> Option<Warning> {
-        let [restored, stored] =
-            [bytes, bytes.saturating_sub(saved)].map(|it| it.next_multiple_of(self.segments.store));
         // Writes need the reserve. Before them, an automatic restore keeps a snapshot beside the store.
-        let needed = restored - stored + self.reserve_bytes.max(if is_automatic { bytes } else { 0 });
-        let is_short = saved > self.reserve_bytes / 4
-            && needed > self.reserve_bytes
-            && self.vfs.free_bytes(&self.dirs[1]).is_ok_and(|free| free < needed);
+        let needed = saved + self.reserve_bytes.max(if is_automatic { bytes } else { 0 });
+        let is_short =
+            saved > self.budget.base / 4 && self.vfs.free_bytes(&self.dirs[1]).is_ok_and(|free| free < needed);
         is_short.then(|| Warning { topic: Topic::Restore.into(), ..Warning::default() })
     }
 
-    /// Estimates the space that both logs take from the number of their files.
+    /// Estimates the space that the write-ahead log takes from the number of its files.
     fn count_allocated(&self) -> i64 {
-        let ([wal, member], list) = (&self.dirs, |dir: &Path| self.vfs.list(dir).unwrap_or_default());
-        let logs = datadir::logs(&*self.vfs, member).unwrap_or_default().into_iter().map(datadir::log_name);
-        let segments: usize = logs.map(|name| list(&member.join(name)).len()).sum();
-        (list(wal).len() as u64 * self.segments.wal + segments as u64 * self.segments.store) as i64
+        (self.vfs.list(&self.dirs[0]).unwrap_or_default().len() as u64 * self.budget.wal_segment) as i64
     }
 
     /// Samples the disks. Files are allocated in large steps, so close to the reserve, the warning does not depend on
@@ -244,7 +234,7 @@ impl Forecaster {
             let holds_log = spaces[0].is_some_and(|of_log| (of_log - free).abs() <= reserve);
             // The trend is that of the used space, which has an unknown offset.
             trend.record(now, -free.saturating_add_unsigned(if holds_log { retained } else { 0 }));
-            let is_nearly_full = (reserve..2 * reserve).contains(&free);
+            let is_nearly_full = (reserve..reserve + self.budget.base as i64).contains(&free);
             let average = (is_nearly_full && is_growing).then(|| trend.average(-reserve)).flatten();
             let outlook = trend.forecast(-reserve, false).into_iter().chain(average).min_by_key(|it| it.time_left);
             (outlook.is_some() || is_nearly_full).then_some(outlook)

@@ -193,7 +193,7 @@ impl Member {
         }
         let monitor = files.monitor(member.running.handle.clone(), client_tls.iter().chain([&tls]).cloned().collect());
         member.background.extend(monitor.map_err(|error| error.to_string())?);
-        member.backup = target.map(|it| Backup::start(it, &member.config, &member.running, machine)).transpose()?;
+        member.backup = target.map(|it| Backup::start(it, &member.config, &member.running)).transpose()?;
         let monitor = memory::monitor(member.running.handle.clone(), member.config.memory_limit);
         member.background.push(monitor.map_err(|error| error.to_string())?);
         let handle = member.peers_handle.clone();

@@ -86,9 +86,9 @@ impl NodeThreads {
         }
     }
 
-    /// Returns whether the write-ahead log failed on a full disk, which now has space.
+    /// Returns whether either log failed on a full disk, which now has space.
     pub(crate) fn can_reopen_log(&self) -> bool {
-        self.log.can_reopen.load(std::sync::atomic::Ordering::Relaxed)
+        self.log.can_reopen.load(std::sync::atomic::Ordering::Relaxed) || self.handle.published().facts.can_reopen
     }
 
     /// Returns whether a helper or worker thread has panicked.
@@ -126,7 +126,7 @@ pub struct NodeShell {
     pub sync: bool,
     /// Ignored.
     pub stay_awake: bool,
-    /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create files.
+    /// See [`cetera_node::space::Budget::base`].
     pub reserve_bytes: u64,
     pub response_threads: usize,
     /// Authentication tokens and cached passwords.

@@ -114,27 +114,22 @@ impl<N: NodeAccess> Context<N> {
         out.split().freeze()
     }
 
-    /// Rejects a request that would grow the store by `cost`, if that does not fit the quota or free disk space
-    /// is below the reserve. The disk raises no alarm: deletions, compactions and revocations still succeed, and writes
-    /// resume automatically once there is space. Returns `None` if the request may proceed.
+    /// Rejects a request that would grow the store by `cost`, if that exceeds this member's quota or the voters'.
+    /// Returns `None` if the request may proceed. The leader checks the disk space.
     pub(crate) fn reject_growth(&mut self, call: &Call, cost: u64) -> Option<CallResult> {
-        if cost == 0 {
-            return None;
-        }
-        if self.node.disk_low() {
-            return Some(Err(Error::NoSpace.into()));
-        }
-        let fits = self.settings.quota_bytes.is_none_or(|quota| self.published.db_bytes + cost < quota);
-        (!fits).then(|| self.over_quota(call))
+        let (published, of_voters) = (&self.published, self.published.facts.voters_quota);
+        let own = self.settings.quota_bytes.filter(|_| of_voters.is_none() || !published.is_replica());
+        let mut quotas = own.map(|quota| (quota, published.member_id)).into_iter().chain(of_voters);
+        let (_, member_id) = quotas.find(|(quota, _)| cost > 0 && published.db_bytes + cost >= *quota)?;
+        Some(self.over_quota(call, member_id))
     }
 
-    /// Rejects a write that exceeds the quota, after the NOSPACE alarm has been recorded in the log.
-    fn over_quota(&mut self, call: &Call) -> CallResult {
-        let member_id = self.published.member_id;
+    /// Rejects a write that exceeds a member's quota, after its NOSPACE alarm has been recorded in the log.
+    fn over_quota(&mut self, call: &Call, member_id: u64) -> CallResult {
         let alarm = AlarmType::Nospace as i32;
         let is_raised = self.published.alarms.iter().any(|it| it.member_id == member_id && it.alarm == alarm);
         // The alarm stops every member's writes, which a read replica's own quota must not do.
-        if is_raised || self.published.is_replica() {
+        if is_raised || self.published.is_replica() && member_id == self.published.member_id {
             return Err(Error::NoSpace.into());
         }
         let action = AlarmAction::Activate as i32;

@@ -120,7 +120,7 @@ impl From<Rejection> for Error {
             Rejection::LeaderFailed => Error::TimeoutDueToLeaderFail,
             Rejection::Stopped => Error::Stopped,
             Rejection::TooManyRequests => Error::RequestTooManyRequests,
-            Rejection::NoSpace => Error::NoSpace,
+            Rejection::NoSpace | Rejection::NoSpaceToDelete => Error::NoSpace,
             Rejection::NotPrimaryLessor => Error::NotPrimaryLessor,
             Rejection::DeadlineExceeded => Error::DeadlineExceeded,
             Rejection::NotLeader => Error::NotLeader,
@@ -129,7 +129,7 @@ impl From<Rejection> for Error {
             Rejection::ChangeInProgress => Error::Timeout,
             Rejection::BadLeaderTransferee => Error::BadLeaderTransferee,
             // Another member can serve the request, and clients fail over on this error.
-            Rejection::Corrupt => Error::Unhealthy,
+            Rejection::Corrupt | Rejection::Behind => Error::Unhealthy,
             Rejection::WeakensQuorum => Error::Unhealthy,
         }
     }

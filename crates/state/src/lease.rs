@@ -77,6 +77,8 @@ impl SortedKeys for Lease {
 pub struct LeaseTable {
     shards: Vec<Arc<Shard>>,
     attached: BTreeMap<Key, i64>,
+    /// The total length of those keys.
+    attached_bytes: usize,
     len: usize,
     /// Sum of fingerprints of every lease and every attachment.
     sum: u64,
@@ -84,13 +86,18 @@ pub struct LeaseTable {
 
 impl Default for LeaseTable {
     fn default() -> Self {
-        Self { shards: vec![Arc::default(); SHARDS], attached: BTreeMap::new(), len: 0, sum: 0 }
+        Self { shards: vec![Arc::default(); SHARDS], attached: BTreeMap::new(), attached_bytes: 0, len: 0, sum: 0 }
     }
 }
 
 impl LeaseTable {
     pub fn len(&self) -> usize {
         self.len
+    }
+
+    /// Returns the number and the total length of the attached keys.
+    pub(crate) fn attached_totals(&self) -> (u64, u64) {
+        (self.attached.len() as u64, self.attached_bytes as u64)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -151,6 +158,7 @@ impl LeaseTable {
             self.attached.retain(|_, other| *other != id);
         }
         for key in lease.keys.iter() {
+            self.attached_bytes -= key.len();
             if !walks {
                 self.attached.remove(key);
             }
@@ -195,6 +203,7 @@ impl LeaseTable {
         let lease = self.shard_mut(id).get_mut(&id).expect("an attached key's lease exists");
         Arc::make_mut(&mut lease.keys).remove(key);
         let attachment = attachment_fingerprint(id, lease.is_inexact, key);
+        self.attached_bytes -= key.len();
         self.sum = self.sum.wrapping_sub(attachment);
     }
 
@@ -209,6 +218,7 @@ impl LeaseTable {
         let bounds = (Bound::Included(Key::from(key)), end.map_or(Bound::Unbounded, |end| Bound::Excluded(end.into())));
         let (mut last, mut is_inexact) = (NO_LEASE, false);
         for (detached, id) in self.attached.extract_if(bounds, |_, _| true) {
+            self.attached_bytes -= detached.len();
             if std::mem::replace(&mut last, id) != id {
                 let shard = Arc::make_mut(&mut self.shards[shard_of(id)]);
                 let lease = shard.get_mut(&id).expect("an attached key's lease exists");
@@ -241,6 +251,7 @@ impl LeaseTable {
         Arc::make_mut(&mut lease.keys).insert(key.clone());
         let attachment = attachment_fingerprint(id, lease.is_inexact, &key);
         self.sum = self.sum.wrapping_add(attachment);
+        self.attached_bytes += key.len();
         self.attached.insert(key, id);
     }
 
@@ -261,6 +272,7 @@ impl LeaseTable {
             }
         }
         assert_eq!(self.attached.len(), attachments, "every attached key is in its lease");
+        assert_eq!(self.attached.keys().map(|key| key.len()).sum::<usize>(), self.attached_bytes);
         assert_eq!(self.iter().count(), self.len);
         assert_eq!(self.sum, sum);
     }

@@ -54,4 +54,5 @@ pub use self::{
     request::etcd::{EntryClass, classify, protect_ranges},
     response::{Body, Deferred, EncodeError, Encoder, Outline},
     state::{EMPTY_ORIGIN, State, StateHash, StateLimits},
+    weight::footprint::{Footprint, request_id},
 };

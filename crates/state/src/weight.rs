@@ -1,6 +1,8 @@
 //! Estimates the cost of an entry before it is applied: the keys that it deletes, because one small request can cover
 //! millions, and the records that it must read from disk.
 
+pub(crate) mod footprint;
+
 use cetera_mvcc::{Cold, Location};
 use cetera_proto::etcdserverpb::{Compare, DeleteRangeRequest, LeaseRevokeRequest, PutRequest};
 use cetera_proto::wire::raft_request::{DELETE_RANGE, LEASE_REVOKE, PUT, TXN};

@@ -195,6 +195,15 @@ pub fn keep_copy(vfs: &Arc<dyn Vfs>, dir: &Path, index: u64, log: u32) -> Result
     writer.finish().map(drop)
 }
 
+/// Removes the copies of the checkpoints that are intact, to make room for the next one.
+pub fn remove_copies(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<(), CheckpointError> {
+    for (log, index) in vfs.list(dir).map_err(io_error(dir))?.iter().filter_map(|name| parse_name(name)) {
+        check(vfs, &dir.join(name(index, log)), index, log)?;
+        crate::vfs::remove_if_present(vfs.as_ref(), &dir.join(copy_name(index, log))).map_err(io_error(dir))?;
+    }
+    Ok(())
+}
+
 /// Reads a checkpoint's chunks in order. Opening the reader verifies all of them.
 pub struct CheckpointReader {
     path: PathBuf,

@@ -61,7 +61,7 @@ pub use self::{
     reader::LogReader,
     record::{Location, RECORD_HEADER, Record},
     relocation::{Moved, Relocation},
-    rewrite::{IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RemoveJob, RewriteDone, RewritePlan},
+    rewrite::{Allowance, IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RemoveJob, RewriteDone, RewritePlan},
     salvage::{Salvaged, read_record, salvage_segment, scan_segment},
     segment::SegmentInfo,
     sync::SyncJob,
@@ -117,6 +117,20 @@ impl Default for RevLogOptions {
     }
 }
 
+/// The stored bytes that a log has taken since it was opened.
+#[derive(Copy, Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Usage {
+    pub appended: u64,
+    /// The parts of them that are tombstones, and that are only in memory.
+    pub tombstones: u64,
+    pub unwritten: u64,
+    /// See [`RevLog::live_bytes`].
+    pub live: u64,
+    /// Whether the last write found the disk full.
+    pub lacks_space: bool,
+}
+
 /// The single writer of a revision log.
 pub struct RevLog {
     vfs: Arc<dyn Vfs>,
@@ -147,6 +161,10 @@ pub struct RevLog {
     is_low_on_space: bool,
     /// See [`RevLog::allow_retired`].
     retired_allowance: u64,
+    allowance: Allowance,
+    /// See [`Usage`].
+    appended_bytes: u64,
+    tombstone_bytes: u64,
     /// If writes are deferred, the files that may have unwritten records, oldest first.
     deferred: Option<Vec<Arc<DeferredFile>>>,
     /// Bytes appended since the caller's last flush, in whole buffers.
@@ -237,6 +255,8 @@ impl RevLog {
         chunk.last = revision;
         chunk.live += size;
         self.live_bytes += size;
+        self.appended_bytes += location.stored_bytes();
+        self.tombstone_bytes += if tombstone { size } else { 0 };
         if compresses {
             chunk.saved += location.saved_bytes();
             self.compression.count(Part::Store, size, location.stored_bytes());
@@ -251,7 +271,7 @@ impl RevLog {
     pub fn flush(&mut self) -> Result<(), LogError> {
         // Check even if nothing is pending: a member that can no longer checkpoint must not keep running until its next
         // write.
-        self.sync.check()?;
+        self.sync.check().or_else(|error| if self.has_failed_for_space() { Ok(()) } else { Err(error) })?;
         self.burst_bytes = 0;
         let mut flushed = 0;
         let mut result = Ok(());
@@ -299,6 +319,7 @@ impl RevLog {
             (Some(segment), _) => segment.grow(growth),
             (None, file) => {
                 let (file, length) = file.zip(chunk.create).expect("a new segment has a file and a length");
+                let length = if self.deferred.is_some() { 0 } else { length };
                 let segment = Segment::new(id, file, length, chunk.first, growth);
                 self.table = Arc::new(self.table.with(Arc::new(segment)));
             }
@@ -310,17 +331,46 @@ impl RevLog {
     /// Makes later flushes keep their records in memory, so that they never wait for the disk. The caller must run
     /// [`RevLog::write_job`] regularly, and limit [`RevLog::unwritten_bytes`].
     pub fn defer_writes(&mut self) -> Result<(), LogError> {
+        if self.defers_writes() {
+            return Ok(());
+        }
         self.flush()?;
         let (mut segments, mut files) = (self.table.segments.clone(), Vec::new());
-        if let Some(active) = segments.last_mut() {
-            let (path, existing) = (self.dir.join(&active.name), (active.file.clone(), active.end()));
-            let file = Arc::new(DeferredFile::new(self.vfs.clone(), path, active.length, Some(existing)));
-            *active = Arc::new(active.with_file(file.clone()));
+        if let Some((last, active)) = segments.last_mut().zip(self.active.as_mut()) {
+            segment::cut(last.file.as_ref(), last.end()).map_err(LogError::io(&last.name, "cut"))?;
+            active.limit = active.limit.max(self.options.segment_bytes);
+            let (path, existing) = (self.dir.join(&last.name), (last.file.clone(), last.end()));
+            let file = Arc::new(DeferredFile::new(self.vfs.clone(), path, active.limit, Some(existing)));
+            *last = Arc::new(last.with_file(file.clone()));
             files.push(file);
         }
         self.table = Arc::new(Table::new(segments, self.table.retired.clone()));
         self.deferred = Some(files);
         Ok(())
+    }
+
+    /// Writes the flushed records now. Those that find the disk full stay in memory.
+    pub fn write_what_fits(&mut self) -> Result<(), LogError> {
+        if self.unwritten_bytes() == 0 || self.usage().lacks_space {
+            return Ok(());
+        }
+        self.write_job().run().or_else(|error| if error.is_no_space() { Ok(()) } else { Err(error) })
+    }
+
+    pub fn usage(&self) -> Usage {
+        Usage {
+            appended: self.appended_bytes,
+            tombstones: self.tombstone_bytes,
+            unwritten: self.unwritten_bytes() + self.pending.buffer.len() as u64,
+            live: self.live_bytes,
+            lacks_space: self.deferred.iter().flatten().any(|file| file.lacks_space()),
+        }
+    }
+
+    /// Returns whether a sync of deferred writes failed because the disk was full. The log can then be read and
+    /// flushed, but must be opened again before the next checkpoint.
+    pub fn has_failed_for_space(&self) -> bool {
+        self.defers_writes() && self.sync.has_failed_for_space()
     }
 
     /// Returns whether the writer must never wait for the disk; see [`RevLog::defer_writes`].
@@ -336,7 +386,7 @@ impl RevLog {
     /// Returns a job that writes those records to their files.
     pub fn write_job(&mut self) -> WriteJob {
         let Some(files) = &mut self.deferred else { return WriteJob::new(&[]) };
-        let sealed = files.len().saturating_sub(1);
+        let sealed = files.len().saturating_sub(self.active.is_some().into());
         files.drain(..files[..sealed].iter().take_while(|file| file.unwritten_bytes() == 0).count());
         WriteJob::new(files)
     }
@@ -344,7 +394,7 @@ impl RevLog {
     /// Returns the number of segments at the end of the log that may still be written to.
     fn open_segments(&self) -> usize {
         let files = self.deferred.iter().flatten();
-        files.skip_while(|file| file.unwritten_bytes() == 0).count().max(1)
+        files.skip_while(|file| file.unwritten_bytes() == 0).count().max(self.active.is_some().into())
     }
 
     /// Returns those of the records that cannot be read without waiting for the disk, if any.
@@ -435,13 +485,14 @@ impl RevLog {
     /// Returns a job that makes all records flushed so far durable. The job is cheap to create and keeps the files
     /// open.
     pub fn sync_job(&self) -> SyncJob {
-        SyncJob::new(self.vfs.clone(), self.dir.clone(), self.sync.clone(), &self.table.segments)
+        let write = WriteJob::new(self.deferred.as_deref().unwrap_or_default());
+        SyncJob::new(self.vfs.clone(), self.dir.clone(), self.sync.clone(), &self.table.segments, write)
     }
 
     /// Returns the total size of the segment files. Includes retired files, but not unlinked files that readers still
     /// hold.
     pub fn disk_bytes(&self) -> u64 {
-        self.table.segments.iter().map(|segment| segment.length).sum::<u64>() + self.retired_bytes()
+        self.table.segments.iter().map(|segment| segment.file_bytes()).sum::<u64>() + self.retired_bytes()
     }
 
     pub fn options(&self) -> RevLogOptions {

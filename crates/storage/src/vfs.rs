@@ -83,6 +83,11 @@ fn page_bytes() -> usize {
     *BYTES.get_or_init(|| unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize)
 }
 
+/// Returns whether an operation failed because the volume is full or a disk quota is used up.
+pub fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// Reads a small file whole. Returns `None` if it does not exist.
 pub fn read_file(vfs: &dyn Vfs, path: &Path) -> io::Result<Option<Vec<u8>>> {
     const BYTES_MAX: u64 = 64 << 10;
@@ -177,6 +182,8 @@ pub trait File: Send + Sync {
     /// Waits until the bytes `[offset, offset + len)` are in memory. A later view reports any error.
     fn load(&self, _offset: u64, _len: u64) {}
 
+    /// Hints that the file will grow to `len` bytes while it is viewed, so that it is mapped only once. May do nothing.
+    fn expect_len(&self, _len: u64) {}
     /// Hints that the file is idle, so that its mapped pages and append buffer can be released. May do nothing.
     fn release_pages(&self) {}
     /// Writes back the bytes `[offset, offset + len)` without making them durable. Background jobs call this as they

@@ -24,7 +24,8 @@
 //!    background by a [`PrepareJob`]. Overwriting existing blocks halves the sync latency. A busy log skips the zeros.
 //! 5. *The disk can fill up in the middle of a batch.* A batch never spans segments, and a segment is synced and
 //!    durably named before it receives its first batch. If it cannot be created, the append fails with
-//!    [`WalError::NoSpace`] and the log remains usable.
+//!    [`WalError::NoSpace`] and the log remains usable. If even preallocated space cannot be written, the log frees
+//!    some of its [`ballast`].
 //!
 //! # Invariants
 //!
@@ -61,6 +62,7 @@
 //! the first batch of the stream (u32) and a [`Block`](crate::compression::Block) with the data of all of them. Zero
 //! padding to a multiple of 8 follows.
 
+pub mod ballast;
 mod format;
 mod inspect;
 mod prepare;
@@ -95,7 +97,7 @@ pub use self::{
     recycle::MAX_SPARES,
 };
 use crate::compression::{Compression, Part};
-use crate::vfs::Vfs;
+use crate::vfs::{Vfs, is_disk_full};
 
 /// Maximum size of a segment, and therefore of a batch. Offsets are 32 bits wide.
 pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
@@ -233,10 +235,6 @@ impl WalError {
     }
 }
 
-fn is_disk_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
-}
-
 fn errno(error: &io::Error) -> Errno {
     Errno::from_io_error(error).unwrap_or(Errno::IO)
 }
@@ -294,6 +292,7 @@ pub struct Wal {
     reader: WalReader,
     compression: Compression,
     stream: StreamWriter,
+    ballast: ballast::Ration,
 }
 
 impl Wal {
@@ -359,6 +358,7 @@ impl Wal {
             failed_when_full: false,
             compression: Compression::default(),
             stream: StreamWriter::default(),
+            ballast: ballast::Ration::default(),
         })
     }
 
@@ -392,6 +392,7 @@ impl Wal {
             failed_when_full: false,
             compression: Compression::default(),
             stream: StreamWriter::default(),
+            ballast: ballast::Ration::default(),
             reader: WalReader::new(map),
         };
         wal.clean(strays)?;
@@ -504,6 +505,11 @@ impl Wal {
     pub fn next_segment_capacity(&self) -> u64 {
         let next = self.ready.as_ref().filter(|next| self.bytes() + next.len <= self.options.max_bytes);
         next.map_or(0, |next| next.len.saturating_sub(header_bytes(&self.metadata) + self.open_reserve()))
+    }
+
+    /// Returns the size of the files that await reuse or are being prepared.
+    pub fn spare_bytes(&self) -> u64 {
+        (self.spares.len() as u64 + u64::from(self.preparing)) * self.options.segment_bytes
     }
 
     /// Returns whether the log has reached its size limit, so that proposals must be rejected until segments are
@@ -654,11 +660,15 @@ impl Wal {
                 return Err(WalError::Io { doing: "write", path, error });
             }
         };
-        if !synced && let Err(error) = active.file.write_at(&batch.slices(), at) {
-            let is_full = is_disk_full(&error);
+        let sequence = active.sequence;
+        if !synced && let Err(error) = self.overwrite(&batch.slices(), at) {
+            let (active, is_full) = (self.active(), is_disk_full(&error));
             let error = WalError::io("write", &active.path)(error);
-            // Erase the header, so that the next open does not find the rejected batch.
-            let wiped = active.file.write_at(&[&[0; BATCH_HEADER_BYTES as usize]], at).is_ok();
+            // Erase the header if it was written, so that the next open does not find the rejected batch.
+            let mut header = [0; BATCH_HEADER_BYTES as usize];
+            let wiped = active.file.write_at(&[&header], at).is_ok()
+                || active.file.read_exact(&mut header, at).is_ok()
+                    && batch.slices().into_iter().flatten().take(header.len()).ne(&header);
             self.failed = !(wiped && matches!(error, WalError::NoSpace));
             self.failed_when_full = is_full;
             return Err(match error {
@@ -667,11 +677,22 @@ impl Wal {
             });
         }
         if synced {
-            self.synced = Position { sequence: active.sequence, offset: batch.end() };
+            self.synced = Position { sequence, offset: batch.end() };
         }
         self.last_crc = batch.crc();
         self.active_mut().end = batch.end();
         Ok(())
+    }
+
+    /// Writes to the active segment, freeing ballast if that needs space.
+    fn overwrite(&mut self, data: &[&[u8]], at: u64) -> io::Result<()> {
+        loop {
+            let written = self.active().file.write_at(data, at);
+            let is_full = written.as_ref().is_err_and(is_disk_full);
+            if !is_full || !self.ballast.free(&*self.vfs, &self.dir, self.options.segment_bytes) {
+                return written;
+            }
+        }
     }
 
     /// Rewrites the bytes above the highest claim. Recovery read them from the page cache, and if a sync failed in the
@@ -687,7 +708,7 @@ impl Wal {
         }
         let n = active.file.read_at(&mut bytes, from).map_err(WalError::io("read", &active.path))?;
         assert_eq!(n, bytes.len(), "short read of bytes that recovery already read");
-        active.file.write_at(&[&bytes], from).map_err(WalError::io("write", &active.path))
+        self.overwrite(&[&bytes], from).map_err(WalError::io("write", &self.active().path))
     }
 
     /// Appends and syncs the first batch of a new epoch, which permanently invalidates any data after the end of the

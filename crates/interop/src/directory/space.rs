@@ -50,9 +50,8 @@ pub(super) fn needed(
         let available_bytes = vfs.free_bytes(dir).map_err(Blocker::io(dir))?;
         Ok(Space { dir: dir.to_owned(), needed_bytes, available_bytes })
     };
-    let wal_bytes = source.tail.bytes + 2 * start.wal.segment_bytes;
     // Even a separate WAL directory may be on the same file system.
-    let member_bytes = state_bytes.saturating_add(start.log.segment_bytes + wal_bytes);
+    let (member_bytes, wal_bytes) = start.budget().for_new_member(state_bytes, source.tail.bytes);
     [space(&layout.member, member_bytes), space(&layout.wal, wal_bytes)].into_iter().collect()
 }
 

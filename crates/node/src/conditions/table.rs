@@ -239,17 +239,33 @@ conditions! {
         is_unreliable: true,
         ..DEGRADING
     },
+    SnapshotSpace = "snapshot_space" => Row {
+        message: "It needs a snapshot, which does not fit on its disk beside the old store.",
+        remedy: "Enlarge the volume, or remove other files from it.",
+        rationale: "The old store is kept until the new one is complete. The status gives the bytes needed.",
+        readyz: UNFIT_DISK,
+        is_silent: true,
+        ..NO_SPACE
+    },
+    DiskBehind = "disk_behind" => Row {
+        message: "Its disk is full, so it has stopped following the leader.",
+        remedy: "Enlarge the volume, or remove other files from it.",
+        rationale: "Deleting keys does not help, because it would have to store the earlier writes first.",
+        readyz: UNFIT_DISK,
+        is_silent: true,
+        ..NO_SPACE
+    },
     DiskFullAlone = "disk_full_alone" => Row {
-        message: "Its disk is nearly full, so it rejects writes.",
+        message: "Its disk is nearly full, so it will fall behind if writes continue.",
         remedy: "Free some space, or enlarge the volume.",
-        rationale: "Another voter has room, and can take its clients.",
+        rationale: "A quorum of the other voters has room, and can take its clients.",
         readyz: UNFIT_DISK,
         ..NO_SPACE
     },
     DiskFull = "disk_full" => Row {
         message: "Its disk is nearly full, so it rejects writes.",
-        remedy: "Free some space, or enlarge the volume.",
-        rationale: "No other voter has room. Members stay ready, so that deletes can reach them.",
+        remedy: "Free some space, or enlarge the volume. If keys fill it, delete some and compact.",
+        rationale: "No quorum of voters has room. Members stay ready, so that deletes can reach them.",
         ..NO_SPACE
     },
     QuotaFull = "quota_full" => Row {

@@ -85,7 +85,12 @@ impl Node {
             report.add(Finding::new(Condition::Outdated, format!("{} {}", stop.explanation, stop.remedy())));
         }
         for condition in Conditions::of(&self.published, self.now_ms).iter().filter(|it| *it != Condition::Outdated) {
-            report.add(Finding::own(condition));
+            let mut finding = Finding::own(condition);
+            if condition == Condition::SnapshotSpace {
+                let bytes = self.published.facts.snapshot_lacks_bytes;
+                finding.text += &format!(" It needs {bytes} more bytes ({} MiB).", bytes.div_ceil(1 << 20));
+            }
+            report.add(finding);
         }
         self.config.joins.describe(&mut report);
         report

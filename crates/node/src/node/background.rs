@@ -180,24 +180,27 @@ impl Node {
             }
             JobDone::Quarantined(_) => self.quarantine.saved(),
             JobDone::FormatRaised => self.format.raised(),
-            JobDone::Measured(space) => self.lose_directory(space.loss, effects),
-            JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) => {}
+            JobDone::Measured(space) => self.disk_measured(&space, effects),
+            JobDone::Removed | JobDone::SpaceAdjusted | JobDone::Marked | JobDone::Repaired(_) => {}
             JobDone::CompactionHash(hash) => {
                 if self.compaction.hashed() {
                     self.state.store_mut().remember_hash(hash);
                     self.dirty = true;
                 }
             }
-            JobDone::Failed { what, .. } => self.job_failed(what),
+            JobDone::Failed { what, .. } => self.job_failed(what, effects),
         }
         Ok(())
     }
 
-    fn job_failed(&mut self, what: Work) {
+    fn job_failed(&mut self, what: Work, effects: &mut Effects) {
         match what {
             Work::Checkpoint => {
                 self.outgoing.on_created(None, self.now_ms);
                 self.checkpoints.failed(&self.published.view, self.now_ms);
+                if self.state.store().log().has_failed_for_space() {
+                    self.halt_for_space(effects);
+                }
             }
             Work::Rewrite => self.checkpoints.rewrite_failed(self.now_ms),
             Work::Quarantine => self.quarantine.failed(self.now_ms),

@@ -160,8 +160,9 @@ impl Node {
     /// Releases the retained entries that were archived or no longer fit. Followers do too, because they retain
     /// entries in case they become the leader.
     pub(super) fn archived(&mut self, unarchived: Unarchived, effects: &mut Effects) {
-        self.retention.unarchived = Some(unarchived);
-        self.shed_log(unarchived.max_bytes, effects);
+        let max_bytes = if self.is_full() { 0 } else { unarchived.max_bytes.min(self.retention.optional_bytes()) };
+        self.retention.unarchived = Some(Unarchived { max_bytes, ..unarchived });
+        self.shed_log(max_bytes, effects);
     }
 
     /// Releases the entries that need not be retained, including those from before a restart if they exceed

@@ -8,6 +8,7 @@ use crate::format::Format;
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
 use crate::retention::{Minimums, Unarchived};
+use crate::space::{Budget, account::SnapshotNeed};
 use crate::standing::Evidence;
 use crate::topology::Duties;
 
@@ -77,6 +78,8 @@ pub(crate) struct Disk {
     pub(crate) history_file: HistoryFile,
     pub(crate) evidence: Evidence,
     pub(crate) format: Format,
+    pub(crate) budget: Budget,
+    pub(crate) snapshot_need: SnapshotNeed,
     /// Directory number of the revision log.
     pub(crate) log: u32,
     /// Whether the recovered state can be trusted.

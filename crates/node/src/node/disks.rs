@@ -13,7 +13,9 @@ use crate::topology::quorum_latency;
 impl Node {
     /// Returns how much more data may wait for the disk.
     pub(super) fn backlog_room(&self) -> usize {
-        let records = self.state.store().log().unwritten_bytes() as usize;
+        // The space budget limits the records that wait for space, and they must not hold up a compaction.
+        let log = self.state.store().log();
+        let records = if log.usage().lacks_space { 0 } else { log.unwritten_bytes() as usize };
         let unapplied = self.apply_queue.blocked_bytes();
         self.config.backlog_bytes.saturating_sub(self.writes.bytes() + records + unapplied)
     }
@@ -22,7 +24,8 @@ impl Node {
     pub(super) fn proposal_room(&self) -> usize {
         match self.leads() {
             true => {
-                self.config.in_flight_bytes().saturating_sub(self.group.uncommitted_bytes()).min(self.backlog_room())
+                let window = self.config.in_flight_bytes().min(self.space.window);
+                window.saturating_sub(self.group.uncommitted_bytes()).min(self.backlog_room())
             }
             false => self.config.in_flight_bytes().saturating_sub(self.proposals.proposed_bytes()),
         }
@@ -75,7 +78,9 @@ impl Node {
                 (true, false) => 1,
                 (false, _) => limits::DISK_PROBE_MS,
             };
-            if self.writes.idle_ms(now_ms) >= pause_ms {
+            // On a full volume, each probe could cost some of the ballast.
+            let is_affordable = latency_ms >= limits::SLOW_SYNC_MS || !self.space.account.is_log_volume_exhausted();
+            if self.writes.idle_ms(now_ms) >= pause_ms && is_affordable {
                 self.group.request_sync();
             }
             // A vote may queue behind another sync.
@@ -95,8 +100,8 @@ impl Node {
     fn is_disk_stalled(&self) -> bool {
         let own_ms = u64::from(self.disks.own().latency_ms);
         let mut others = self.state.conf_state().voters.into_iter().filter(|id| *id != self.config.member_id);
-        // If all disks are full, clients must still be able to read and delete.
-        if self.disks.is_full && others.clone().any(|voter| self.disks.of(voter).is_some_and(|disk| !disk.is_full)) {
+        // While the cluster refuses puts, clients must still be able to reach its members to read and delete.
+        if self.space.own.is_behind || self.disks.is_full && self.others_have_room() {
             return true;
         }
         if own_ms < limits::STALL_ELECTIONS * self.config.election_ms || is_injected(Bug::ReadyWithHungDisk) {
@@ -107,10 +112,6 @@ impl Node {
             // etcd and older releases report nothing, but the cluster may commit without this disk.
             None => self.group.committed() > self.group.durable_index() && own_ms >= self.config.request_timeout_ms(),
         })
-    }
-
-    pub(crate) fn set_full(&mut self, is_full: bool) {
-        self.disks.is_full = is_full;
     }
 
     /// Stops acknowledging writes once they would not survive a restart. Reads and snapshots continue.

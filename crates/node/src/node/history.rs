@@ -1,6 +1,6 @@
 //! Connects the loop to [`crate::history`]: filters and stamps messages, and has the first leader commit the history's ID.
 
-use cetera_proto::ceterapb::{HistoryStamp, PeerMessage, peer_message::Body};
+use cetera_proto::ceterapb::{DiskStatus, HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
 use cetera_proto::raftpb::MessageType;
 
@@ -63,7 +63,8 @@ impl Node {
             is_verified: self.evidence.is_verified,
             ..self.peers.stamp(to, &self.state)
         };
-        PeerMessage { from: self.config.member_id, to, body, history: Some(stamp), disk: Some(self.disks.own()) }
+        let disk = DiskStatus { room: self.space.report(body.as_ref()), ..self.disks.own() };
+        PeerMessage { from: self.config.member_id, to, body, history: Some(stamp), disk: Some(disk) }
     }
 
     /// A starting member greets the others on every tick, so that conflicts and newer logs surface before an election.
@@ -113,9 +114,21 @@ impl Node {
         }
     }
 
+    /// Saves a newly decided ID. If there is no space for it, nothing that depends on it may leave this member.
+    pub(super) fn save_history(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
+        match self.peers.save() {
+            Err(error) if cetera_storage::vfs::is_disk_full(&error) => {
+                self.halt_for_space(effects);
+                (effects.messages, effects.snapshots, effects.wal) = Default::default();
+                Ok(())
+            }
+            saved => saved.map_err(fatal),
+        }
+    }
+
     /// Saves a newly decided ID and updates the published status. Must run before the effects of a step are carried out.
-    pub(super) fn settle_history(&mut self) -> Result<(), Fatal> {
-        self.peers.save().map_err(fatal)?;
+    pub(super) fn settle_history(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
+        self.save_history(effects)?;
         let patience_ms = limits::ISOLATION_ELECTIONS * self.config.election_ms;
         let is_stranded = self.leader() == 0 && self.now_ms >= self.leader_since_ms + patience_ms;
         let has_published =

@@ -159,6 +159,7 @@ impl Node {
         let is_member = self.state.membership().get(from).is_some();
         if is_member {
             self.disks.reported(from, disk);
+            self.space.reported(from, disk.and_then(|disk| disk.room), body.as_ref());
             if is_bulk {
                 self.links.received_bulk(from, false);
             }
@@ -184,12 +185,7 @@ impl Node {
             // Ignore heartbeats from a removed leader. They carry nothing new and would only delay the election.
             Some(Body::Raft(message))
                 if message.r#type() == MessageType::MsgHeartbeat && was_removed(&self.state, from) => {}
-            // Drop the append as if it were lost. A slow or full disk can block writes for a long time while the leader
-            // keeps sending. Its checks for lost entries, which have no commit index, would make it send them again.
-            Some(Body::Raft(message))
-                if (!message.entries.is_empty() || message.commit == 0)
-                    && message.r#type() == MessageType::MsgApp
-                    && self.backlog_room() == 0 => {}
+            Some(Body::Raft(message)) if message.r#type() == MessageType::MsgApp => self.take_append(message),
             Some(Body::Raft(message)) if self.has_to_wait(&message) => {
                 let deadline_ms = self.now_ms + self.config.request_timeout_ms();
                 self.proposals.forward_later(message, deadline_ms, 2 * self.config.backlog_bytes);
@@ -215,6 +211,7 @@ impl Node {
                 self.health.record_report(from, report);
             }
             Some(Body::ChangeRefused(id)) if is_member => self.on_change_rejected(id, effects),
+            Some(Body::Refusal(refusal)) if is_member => self.on_refusal(refusal, effects),
             // Ignore messages from non-members and message types from newer releases.
             Some(_) | None => {}
         }
@@ -277,6 +274,7 @@ impl Node {
                 self.record_commit(effects);
             }
             self.watch_disks();
+            self.review_space();
             if self.mode == Mode::Running {
                 self.place_leader(effects);
             }

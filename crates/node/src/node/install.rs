@@ -135,6 +135,7 @@ impl Node {
         }
         drop(before);
         self.state_replaced = true;
+        self.space.account.store_replaced(self.state.store().log().usage());
         self.repairs += u64::from(self.health.is_fenced());
         self.dirty = true;
         // Jobs in flight belong to the old state, so their results must be discarded.

@@ -112,6 +112,7 @@ impl Node {
             drops: topology.dropped_by(member),
             has_known_duties: pong.is_some_and(|pong| pong.has_backup.is_some()),
             is_ready: false,
+            lacks_space: member == self.config.member_id && self.space.is_running_out() && self.others_have_room(),
         }
     }
 

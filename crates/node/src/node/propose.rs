@@ -31,11 +31,13 @@ impl Node {
             self.step_forwarded(message, effects);
         }
         let term = self.group.term();
-        let writes = self.proposals.take_held(room, term);
+        let mut writes = self.proposals.take_held(room, term);
+        let (footprint, last_index) = (self.admit_local(&mut writes, effects), self.group.last_index());
         if !writes.is_empty() {
             let mut requests: Vec<_> = writes.iter().map(|write| write.proposal.request.clone()).collect();
             self.screen(requests.iter_mut());
             if self.group.propose(requests).is_ok() {
+                self.note_appended(last_index, footprint);
                 for write in writes {
                     cetera_bugs::keep(self.config.member_id, write.proposal.id, &write.proposal.request);
                     self.proposals.proposed(write, term);
@@ -85,9 +87,14 @@ impl Node {
                 return;
             }
         }
+        let (footprint, last_index) = (self.admit_forwarded(&mut message.entries, effects), self.group.last_index());
+        if message.entries.is_empty() {
+            return;
+        }
         let requests = message.entries.iter_mut().filter(|entry| entry.r#type() == raftpb::EntryType::EntryNormal);
         self.screen(requests.map(|entry| &mut entry.data));
         self.group.step(message);
+        self.note_appended(last_index, footprint);
     }
 
     /// On the leader, makes the requests that it is about to append fail if their credentials are revoked by then.
@@ -135,6 +142,8 @@ impl Node {
             Some(Rejection::Stopped)
         } else if self.health.is_fenced() {
             Some(Rejection::Corrupt)
+        } else if self.space.own.is_behind {
+            Some(Rejection::Behind)
         } else if behind > limits::UNAPPLIED_ENTRIES_MAX {
             Some(Rejection::TooManyRequests)
         } else {

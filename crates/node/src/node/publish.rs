@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cetera_bugs::{Bug, is_injected};
 use cetera_raft::Group;
+use cetera_rng::member_id::is_replica_id;
 use cetera_state::State;
 use cetera_storage::compression::Compression;
 
@@ -69,11 +70,18 @@ impl Node {
     }
 
     fn facts(&self) -> Facts {
+        let is_replica = is_replica_id(self.config.member_id);
+        let quota = self.space.voters_quota.filter(|_| is_replica).map(|(bytes, _)| bytes).or(self.config.quota_bytes);
         Facts {
             is_reverted: self.standing == Standing::Reverted,
             is_corrupt: self.health.has_hit_corruption() || self.state.store().log().is_corrupt(),
-            is_quota_full: self.config.quota_bytes.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it),
+            is_quota_full: quota.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it),
             is_disk_full: self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),
+            is_behind_for_space: self.space.own.is_behind,
+            snapshot_lacks_bytes: self.space.own.snapshot_lacks_bytes,
+            can_reopen: self.space.can_reopen(self.now_ms),
+            reserve_bytes: self.space.account.budget.reserve(),
+            voters_quota: self.space.voters_quota,
             is_disk_slow: self.disks.is_slow(),
             is_disk_hung: u64::from(self.disks.own().latency_ms) >= self.config.request_timeout_ms(),
             drops_backup: self.as_leader.drops.backup && self.leads(),

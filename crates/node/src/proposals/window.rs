@@ -84,6 +84,11 @@ impl Window {
         }
     }
 
+    /// Records that a write has ended without a latency to learn from.
+    pub(super) fn settle(&mut self, sent: Sent) {
+        self.settled = self.settled.max(sent.total);
+    }
+
     /// Records a write by a client that has no bulk writes on this member.
     pub(super) fn note_other_write(&mut self, now_ms: u64) {
         self.bytes /= self.factor(now_ms);

@@ -1,9 +1,8 @@
 //! Determines at startup which history a data directory belongs to.
 
-use std::io::ErrorKind::{QuotaExceeded, StorageFull};
-
 use cetera_proto::raftpb::HardState;
 use cetera_state::State;
+use cetera_storage::vfs::is_disk_full;
 use cetera_storage::wal::WalReader;
 
 use super::{StartError, storage};
@@ -56,7 +55,7 @@ impl Found<'_> {
         let history = History { origin, ..History::LEGACY };
         match file.write(history) {
             // A full disk must not prevent an upgrade. The next start derives the history again.
-            Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) => Ok(history),
+            Err(error) if is_disk_full(&error) => Ok(history),
             written => written.map(|()| history).map_err(storage),
         }
     }

@@ -197,7 +197,7 @@ pub fn bind_log(
         [(&member, WAL_ID_FILE, binding(old)), (&wal_dir, OWNER_FILE, owner), (&member, WAL_ID_FILE, binding(new))]
     {
         match replace_file(vfs, dir, name, &bytes) {
-            Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => break,
+            Err(error) if cetera_storage::vfs::is_disk_full(&error) => break,
             written => written.map_err(|error| failed(&dir.join(name), &error))?,
         }
     }

@@ -157,7 +157,9 @@ impl LogWriter {
         }
         let Appended { count, must_sync, error } = appended;
         let error = error.or_else(|| if must_sync { self.wal.sync().err() } else { None });
-        self.is_disk_full |= error.is_none() && count < writes.len();
+        let is_waiting = error.is_none() && count < writes.len();
+        self.is_disk_full |= is_waiting;
+        space.is_waiting.store(is_waiting, std::sync::atomic::Ordering::Release);
         self.note(space);
         let prepare = self.prepare_job(now_ms);
         if error.is_some() {

@@ -23,6 +23,10 @@ pub struct LogSpace {
     /// Free space in the current segment, and in the next one if it is preallocated.
     segment: AtomicU64,
     next: AtomicU64,
+    /// See [`Wal::spare_bytes`].
+    spares: AtomicU64,
+    /// A write is waiting for space, so any that the log seems to have is of no use.
+    pub(super) is_waiting: AtomicBool,
 }
 
 impl LogSpace {
@@ -32,6 +36,8 @@ impl LogSpace {
             queued: AtomicU64::new(0),
             segment: AtomicU64::new(wal.remaining_bytes()),
             next: AtomicU64::new(wal.next_segment_capacity()),
+            spares: AtomicU64::new(wal.spare_bytes()),
+            is_waiting: AtomicBool::new(false),
         }
     }
 
@@ -48,7 +54,19 @@ impl LogSpace {
     /// full, they wait in the queue.
     pub fn has(&self, bytes: u64) -> bool {
         let needed = bytes + self.queued.load(Ordering::Acquire);
-        !self.is_full() || needed <= self.segment.load(Ordering::Acquire).max(self.next.load(Ordering::Acquire))
+        let fits = || needed <= self.segment.load(Ordering::Acquire).max(self.next.load(Ordering::Acquire));
+        !self.is_waiting.load(Ordering::Acquire) && (!self.is_full() || fits())
+    }
+
+    /// Returns the space that the queued writes will leave in the log's files, and whether it may create more.
+    pub(super) fn unused(&self) -> (i64, bool) {
+        let [segment, next, spares, queued] =
+            [&self.segment, &self.next, &self.spares, &self.queued].map(|it| it.load(Ordering::Acquire) as i64);
+        match (self.is_waiting.load(Ordering::Acquire), self.is_full()) {
+            (true, _) => (0, false),
+            (false, true) => (segment + next - queued, false),
+            (false, false) => (segment + next + spares - queued, true),
+        }
     }
 
     /// Returns whether the log cannot grow by another segment, as far as is known.
@@ -65,6 +83,7 @@ impl LogSpace {
     pub(super) fn note(&self, wal: &Wal, disk: bool) {
         self.is_full.store(!disk || wal.is_at_bound(), Ordering::Release);
         self.segment.store(wal.remaining_bytes(), Ordering::Release);
+        self.spares.store(wal.spare_bytes(), Ordering::Release);
         self.next.store(wal.next_segment_capacity(), Ordering::Release);
     }
 }

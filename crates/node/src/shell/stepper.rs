@@ -6,7 +6,7 @@ use std::time::Duration;
 use cetera_storage::revlog::WriteJob;
 
 use super::due::Due;
-use super::log_space::{proposed_bytes, write_bytes};
+use super::log_space::{LogSpace, proposed_bytes, write_bytes};
 use super::{Environment, Phase, SteppedBy};
 use crate::event::{Effects, Event, Fatal, Rejection, Reply};
 use crate::job::{Job, JobDone};
@@ -19,8 +19,7 @@ const SMALL_WRITE_BYTES: u64 = 8 << 10;
 #[derive(Copy, Clone, Debug)]
 pub struct Options {
     pub tick: Duration,
-    /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create their
-    /// next files. Space for the next checkpoint is added automatically. 0 disables the reserve.
+    /// See [`crate::space::Budget::base`].
     pub reserve_bytes: u64,
 }
 
@@ -41,7 +40,8 @@ pub struct Stepper {
 
 impl Stepper {
     /// Creates a stepper whose timers are all due immediately. `now` is [`Environment::now`].
-    pub fn new(node: Node, options: Options, now: Duration) -> Self {
+    pub fn new(mut node: Node, options: Options, now: Duration) -> Self {
+        node.account().budget.base = options.reserve_bytes;
         Self {
             node,
             options,
@@ -104,8 +104,11 @@ impl Stepper {
             self.run_timers(now, env);
         }
         if self.is_measuring {
-            self.take_disk_space(&events, env);
+            self.is_measuring = !events.iter().any(|event| matches!(event, Event::Job(JobDone::Measured(_))));
         }
+        let (unused, may_grow) =
+            env.log_space().map_or_else(|| (0, env.has_log_space(SMALL_WRITE_BYTES)), LogSpace::unused);
+        self.node.account().set_log(unused, may_grow);
         // Start every batch with a tick, so that no lease is timed from before its grant arrived.
         events.insert(0, Event::Tick { now_ms: env.now_ms() });
         let bytes = proposed_bytes(&events);
@@ -148,7 +151,12 @@ impl Stepper {
         let ended = env.now();
         let wake = effects.wake_ms.map(|at| ended + Duration::from_millis(at.saturating_sub(env.now_ms())));
         self.due.stepped((began, ended), effects.more, slice, wake);
-        self.due.tick_slack = Duration::from_millis(if self.disk_low { 0 } else { self.node.tick_slack_ms() });
+        if self.disk_low != self.node.is_full() {
+            self.disk_low = !self.disk_low;
+            env.disk_low(self.disk_low, self.node.account().budget.reserve());
+        }
+        self.due.tick_slack =
+            Duration::from_millis(if self.node.account().spare() == 0 { 0 } else { self.node.tick_slack_ms() });
         env.stepped(&self.node, &effects);
         self.perform_effects(effects, env)?;
         let done = env.now();
@@ -168,27 +176,11 @@ impl Stepper {
                 env.heartbeats_late(published.members.len().saturating_sub(1) as u64);
             }
         }
-        if !self.is_measuring && self.due.disk_check_due(now) {
+        let is_urgent = late.is_some() && self.node.account().is_changing(env.now_ms());
+        if !self.is_measuring && (self.due.disk_check_due(now) || is_urgent) {
+            self.node.account().measuring();
             self.is_measuring = env.work(Job::MeasureDisk);
             env.find_log_space();
-        }
-    }
-
-    /// Acts on the result of [`Job::MeasureDisk`], if it is among the events.
-    fn take_disk_space(&mut self, events: &[Event], env: &mut impl Environment) {
-        for event in events {
-            let Event::Job(JobDone::Measured(space)) = event else { continue };
-            let reserve = space.reserve(self.options.reserve_bytes);
-            let low = space.is_low(reserve);
-            self.is_measuring = false;
-            // Start reclaiming space well before writes are rejected, because a new segment takes much of it at once.
-            let margin = reserve + self.options.reserve_bytes;
-            self.node.set_disk_space(space.wal_spare(reserve), space.is_low(margin));
-            self.node.set_store_space(space.free.unwrap_or(u64::MAX).saturating_sub(margin));
-            self.node.set_full(low || !env.has_log_space(SMALL_WRITE_BYTES));
-            if std::mem::replace(&mut self.disk_low, low) != low {
-                env.disk_low(low, reserve);
-            }
         }
     }
 

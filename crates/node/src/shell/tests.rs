@@ -218,7 +218,7 @@ fn a_proposal_is_rejected_without_side_effects_if_the_log_is_full() {
 
 #[test]
 fn space_is_reclaimed_one_reserve_before_writes_are_rejected() {
-    for (free, expected) in [(2_100, (false, false)), (2_099, (true, false)), (1_099, (true, true))] {
+    for (free, expected) in [(1_851, (false, false)), (1_850, (true, false)), (850, (true, true))] {
         let (mut stepper, mut env) = member(1);
         let space = DiskSpace { free: Some(free), wal_free: None, checkpoint: 100, loss: None };
         env.inbox.send(Event::Job(JobDone::Measured(space)));

@@ -3,7 +3,6 @@
 //! The file is spooled to disk and then converted to a revision log and a checkpoint. The result is installed like any
 //! other snapshot.
 
-use std::io;
 use std::sync::Arc;
 
 use cetera_proto::ceterapb::HistoryStamp;
@@ -50,14 +49,9 @@ impl SnapshotImport {
     /// # Errors
     /// The write failed, or the disk has no space for the rest of the file and its converted copy.
     pub fn write(&mut self, data: &[u8], total: u64) -> Result<(), SnapshotError> {
-        let Place { vfs, member, .. } = &self.place;
+        let member = &self.place.member;
         let end = self.bytes + data.len() as u64;
-        let needed = total.max(end).saturating_mul(2) - self.bytes;
-        let free = vfs.free_bytes(member).map_err(io_error(member))?;
-        if free < needed {
-            let text = format!("receiving and converting it requires {needed} more bytes, but only {free} are free");
-            return Err(io_error(member)(io::Error::new(io::ErrorKind::StorageFull, text)));
-        }
+        self.place.check_space(total.max(end).saturating_mul(2), self.bytes)?;
         self.spool.write_at(&[data], self.bytes).map_err(io_error(member))?;
         self.spool.write_out(self.bytes, data.len() as u64);
         self.bytes = end;

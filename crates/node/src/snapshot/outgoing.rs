@@ -343,6 +343,11 @@ impl OutgoingSnapshots {
             // The receiver could not use this snapshot, so the next one must be newer.
             self.replacing.remove(&to);
         }
+        self.postpone(to, now_ms);
+    }
+
+    /// Starts no transfer to this member for a while.
+    pub(crate) fn postpone(&mut self, to: u64, now_ms: u64) {
         self.pause_until_ms.insert(to, now_ms + limits::SNAPSHOT_RETRY_MS);
     }
 }

@@ -69,12 +69,13 @@ impl ReceivedSnapshot {
             }
         }
         let mut whole = false;
-        let state = parts
+        let mut state = parts
             .finish(place.limits, |manifest| {
                 whole = names(manifest, &header.files[1..]);
                 RevLog::open(place.vfs.clone(), &leftovers.log_dir, place.options, manifest)
             })
             .map_err(corrupt)?;
+        state.store_mut().log_mut().defer_writes().map_err(corrupt)?;
         state.store().log().reader().verify_decoded().map_err(corrupt)?;
         let here = (state.applied_index(), state.applied_term(), Some(state.conf_state()));
         if !whole || here != (metadata.index, metadata.term, metadata.conf_state) {

@@ -17,13 +17,10 @@ use super::prepare::ReceivedSnapshot;
 use super::send::skip_ended;
 use super::staging::{Leftovers, Place};
 use super::{CHUNK_BYTES_MAX, FILES_MAX, SnapshotError, SnapshotImport, io_error};
-use crate::disk_space::DiskSpace;
+use crate::space::{Budget, DiskSpace, account::SnapshotNeed};
 
 /// Bytes written back at a time. Waiting for the disk after each chunk would limit the rate of the transfer.
 const WRITE_OUT_BYTES: u64 = 4 << 20;
-/// Kept segments are removed if the disk has less free space than this many segments plus the next checkpoint. That
-/// is more than the reserve at which the member rejects writes.
-const FREE_SEGMENTS_MIN: u64 = 4;
 
 /// Receives one snapshot at a time. A new snapshot replaces the one in progress, and reuses its segments. So does the
 /// first snapshot after a restart.
@@ -54,14 +51,19 @@ impl SnapshotReceiver {
         dir: &DataDir,
         options: RevLogOptions,
         limits: StateLimits,
+        budget: Budget,
         next_log: u32,
         interrupted: &[u32],
     ) -> Self {
         let (member, checkpoints) = (dir.member_dir().to_owned(), dir.checkpoint_dir());
-        let place = Place { vfs, member, checkpoints, options, limits };
+        let place = Place { vfs, member, checkpoints, options, limits, budget, need: SnapshotNeed::default() };
         let mut found = Kept::default();
         found.transfers.extend(interrupted.iter().map(|log| Leftovers::new(&place, *log)));
         Self { place, next_log, in_progress: None, found, done: None, import: Weak::new() }
+    }
+
+    pub(crate) fn need(&self) -> SnapshotNeed {
+        self.place.need.clone()
     }
 
     /// Starts to receive a snapshot in another format. Returns `None` while [`Self::is_importing`].
@@ -208,7 +210,9 @@ impl Drop for SnapshotReceiver {
 
 /// Removes the kept segments if the disk is nearly full.
 fn yield_space(kept: &mut Kept, place: &Place) {
-    let is_low = |space: DiskSpace| space.is_low(space.reserve(FREE_SEGMENTS_MIN * place.options.segment_bytes));
+    let is_low = |space: DiskSpace| {
+        space.free.is_some_and(|free| Budget { checkpoints: space.checkpoint, ..place.budget }.spare(free) == 0)
+    };
     if !kept.transfers.is_empty() && is_low(DiskSpace::at(place.vfs.as_ref(), &place.checkpoints)) {
         *kept = Kept::default();
     }
@@ -242,11 +246,7 @@ impl Sink {
         mut kept: Kept,
     ) -> Result<Self, SnapshotError> {
         let kept_bytes = kept.select(place.vfs.as_ref(), &header.files);
-        let free = place.vfs.free_bytes(&place.member).map_err(io_error(&place.member))?.saturating_add(kept_bytes);
-        if header.files.iter().try_fold(0u64, |sum, file| sum.checked_add(file.bytes)).is_none_or(|sum| sum > free) {
-            let error = std::io::ErrorKind::StorageFull.into();
-            return Err(SnapshotError::Io { path: place.member.clone(), error });
-        }
+        place.check_space(header.files.iter().fold(0, |sum, file| file.bytes.saturating_add(sum)), kept_bytes)?;
         let leftovers = Leftovers::create(place, log)?;
         Ok(Self { header, message, at: SnapshotPosition::default(), file: None, leftovers, kept })
     }

@@ -1,5 +1,6 @@
 //! Locates the files of a snapshot that is not installed yet, and removes them if it is abandoned.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use cetera_storage::revlog::RevLogOptions;
 use cetera_storage::vfs::Vfs;
 
 use super::{SnapshotError, io_error};
+use crate::space::{Budget, account::SnapshotNeed};
 
 #[derive(Clone)]
 pub(crate) struct Place {
@@ -18,6 +20,23 @@ pub(crate) struct Place {
     pub(crate) options: RevLogOptions,
     /// Limits that apply enforces in the restored state.
     pub(crate) limits: StateLimits,
+    pub(crate) budget: Budget,
+    pub(crate) need: SnapshotNeed,
+}
+
+impl Place {
+    /// Checks that a snapshot of `bytes` fits, of which `present` are on disk, and tells the node if it does not.
+    pub(super) fn check_space(&self, bytes: u64, present: u64) -> Result<(), SnapshotError> {
+        let free = self.vfs.free_bytes(&self.member).map_err(io_error(&self.member))?;
+        let all = self.budget.for_snapshot(bytes);
+        let needed = all.saturating_sub(present);
+        self.need.set(if free < needed { all } else { 0 });
+        if free < needed {
+            let text = format!("the snapshot requires {needed} more bytes, but only {free} are free");
+            return Err(io_error(&self.member)(io::Error::new(io::ErrorKind::StorageFull, text)));
+        }
+        Ok(())
+    }
 }
 
 /// The files of a snapshot that is not installed yet. Dropping this removes them.

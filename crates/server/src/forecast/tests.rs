@@ -13,17 +13,16 @@ fn forecaster(free: u64) -> (Arc<MemoryVfs>, Forecaster) {
         vfs.create_dir_all(Path::new(dir)).expect("a directory");
     }
     vfs.set_capacity(free);
-    (vfs.clone(), Forecaster::new(&config, vfs, 96 * KB, SegmentBytes { wal: 16 * KB, store: 64 * KB }))
+    (vfs.clone(), Forecaster::new(&config, vfs, Budget::new(64 * KB, 16 * KB)))
 }
 
 #[test]
-fn the_restore_warning_counts_whole_segments() {
+fn the_restore_warning_leaves_room_for_the_reserve() {
     let warns = |free, bytes, saved, is_automatic| {
         forecaster(free * KB).1.restore_warning(bytes * KB, saved * KB, is_automatic).is_some()
     };
-    assert_eq!([159, 160].map(|free| warns(free, 84, 35, false)), [true, false]);
-    assert!(!warns(97, 54, 53, false), "the restored store fits in the same segment");
-    assert_eq!([183, 184].map(|free| warns(free, 120, 100, true)), [true, false]);
+    assert_eq!([126, 127].map(|free| warns(free, 84, 35, false)), [true, false]);
+    assert_eq!([219, 220].map(|free| warns(free, 120, 100, true)), [true, false]);
     assert!(!warns(100, 500, 0, true), "the store is not compressed");
 }
 
@@ -32,7 +31,6 @@ fn the_keys_are_not_blamed_for_a_small_share_of_the_growth() {
     for (written_per_second, ratio, new_file, is_store) in [
         (10, 1.0, "/data/other", false),
         (10, 1.0, "/data/member/wal/segment", true),
-        (10, 1.0, "/data/member/log/segment", true),
         (1_000, 1.0, "/data/other", true),
         (1_000, 50.0, "/data/other", false),
     ] {

@@ -12,7 +12,7 @@ use cetera_net::clock;
 use cetera_node::Published;
 use cetera_node::event::{Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
 use cetera_node::job::{Job, JobDone, Lane, Loader};
-use cetera_node::shell::{Environment, Phase};
+use cetera_node::shell::{Environment, LogSpace, Phase};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::tally::Tally;
 use cetera_proto::ceterapb::PeerMessage;
@@ -64,6 +64,10 @@ impl Environment for Process {
 
     fn has_log_space(&self, bytes: u64) -> bool {
         self.log.space.has(bytes)
+    }
+
+    fn log_space(&self) -> Option<&LogSpace> {
+        Some(&self.log.space)
     }
 
     fn find_log_space(&mut self) {

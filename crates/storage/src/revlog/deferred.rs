@@ -3,24 +3,27 @@
 //! Even a write to the page cache can block: on a frozen file system, behind a journal commit, or when the kernel
 //! throttles dirty pages. With deferred writes, the log's writer only copies memory.
 //!
+//! These files are not preallocated, so the free space shows how much more the log can take. Records that find the disk
+//! full stay in memory until a later job can write them.
+//!
 //! Invariant: every flushed byte is in the file or in memory, and bytes reach the file in order.
 
 use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
 use super::LogError;
-use crate::vfs::{File, Vfs};
+use crate::vfs::{File, Vfs, is_disk_full};
 
 /// An append-only file whose creation and writes happen in [`DeferredFile::drain`].
 pub(crate) struct DeferredFile {
     vfs: Arc<dyn Vfs>,
     path: PathBuf,
-    /// The preallocated length.
+    /// The length that the file may reach.
     length: u64,
     file: OnceLock<Arc<dyn File>>,
     /// The bytes below this offset are in the file. Changed only under the `tail` lock.
@@ -33,6 +36,8 @@ pub(crate) struct DeferredFile {
     /// The bytes from `written` to `end`, as chunks with their offsets. Never locked during I/O.
     tail: Mutex<VecDeque<(u64, Bytes)>>,
     draining: Mutex<()>,
+    /// Whether the last write found the disk full.
+    lacks_space: AtomicBool,
 }
 
 /// Writes the records that were flushed before it was created. Blocks on disk I/O.
@@ -55,6 +60,7 @@ impl WriteJob {
 impl DeferredFile {
     /// `existing` is the file and the end of its data, unless it must be created.
     pub(super) fn new(vfs: Arc<dyn Vfs>, path: PathBuf, length: u64, existing: Option<(Arc<dyn File>, u64)>) -> Self {
+        existing.iter().for_each(|(file, _)| file.expect_len(length));
         let (file, end) = existing.map_or((OnceLock::new(), 0), |(file, end)| (file.into(), end));
         Self {
             vfs,
@@ -66,12 +72,17 @@ impl DeferredFile {
             end: end.into(),
             tail: Mutex::default(),
             draining: ().into(),
+            lacks_space: false.into(),
         }
     }
 
     pub(super) fn unwritten_bytes(&self) -> u64 {
         let written = self.written();
         self.end.load(Ordering::Acquire) - written
+    }
+
+    pub(super) fn lacks_space(&self) -> bool {
+        self.lacks_space.load(Ordering::Relaxed)
     }
 
     fn written(&self) -> u64 {
@@ -87,23 +98,31 @@ impl DeferredFile {
         if chunks.is_empty() {
             return Ok(());
         }
+        let mut done = 0;
+        let result = self.write(&chunks, &mut done);
+        self.lacks_space.store(result.as_ref().is_err_and(is_disk_full), Ordering::Relaxed);
+        let mut tail = lock(&self.tail);
+        tail.drain(..done);
+        tail.shrink_to(chunks.len().min(KEPT_CHUNKS));
+        self.written.fetch_add(chunks[..done].iter().map(|chunk| chunk.len() as u64).sum(), Ordering::AcqRel);
+        result
+    }
+
+    /// Appends the chunks to the file, and counts those that are `done`.
+    fn write(&self, chunks: &[Bytes], done: &mut usize) -> io::Result<()> {
         if self.file.get().is_none() {
-            _ = self.file.set(create(self.vfs.as_ref(), &self.path, self.length)?);
+            _ = self.file.set(self.vfs.create(&self.path).inspect(|file| file.expect_len(self.length))?);
         }
         let slices: Vec<&[u8]> = chunks.iter().map(AsRef::as_ref).collect();
-        let (mut rest, mut at) = (&slices[..], self.written());
-        while !rest.is_empty() {
+        let mut at = self.written();
+        while let rest @ [_, ..] = &slices[*done..] {
             let (mut count, mut bytes) = (0, 0);
             while count < rest.len() && bytes < WRITE_BYTES {
                 (count, bytes) = (count + 1, bytes + rest[count].len());
             }
             self.file()?.write_at(&rest[..count], at)?;
-            (rest, at) = (&rest[count..], at + bytes as u64);
+            (*done, at) = (*done + count, at + bytes as u64);
         }
-        let mut tail = lock(&self.tail);
-        tail.drain(..chunks.len());
-        tail.shrink_to(chunks.len().min(KEPT_CHUNKS));
-        self.written.fetch_add(chunks.iter().map(|chunk| chunk.len() as u64).sum(), Ordering::AcqRel);
         Ok(())
     }
 
@@ -204,16 +223,14 @@ impl File for DeferredFile {
         }
     }
 
-    /// Also releases the bytes, so that the next sync covers them.
     fn write_out(&self, offset: u64, len: u64) {
-        self.released.fetch_max(offset + len, Ordering::AcqRel);
         if let Some((file, len)) = self.on_disk(offset, len) {
             file.write_out(offset, len);
         }
     }
 
+    /// Covers only the bytes that a [`WriteJob`] has written.
     fn sync_data(&self) -> io::Result<()> {
-        self.drain()?;
         self.file()?.sync_data()
     }
 

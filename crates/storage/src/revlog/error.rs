@@ -48,7 +48,7 @@ pub enum LogError {
 impl LogError {
     /// Returns whether the disk is full. No data was lost, and the flush can be retried once space is available.
     pub fn is_no_space(&self) -> bool {
-        matches!(self, LogError::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)
+        matches!(self, LogError::Io { source, .. } if crate::vfs::is_disk_full(source))
     }
 
     /// Returns whether stored data is corrupt or missing. Retrying cannot help, but another member may have the data.

@@ -15,8 +15,8 @@
 //! The goal is to keep the log below twice its live bytes plus a constant, leaving space for the write-ahead log and
 //! checkpoints. A rewrite is due when sealed files exceed 3/2 of their live bytes plus one segment. If records become
 //! garbage at random, this threshold costs about one rewritten byte per byte of new data. Files that contain only
-//! garbage need no copying and are dropped immediately. While the disk is nearly full, any garbage beyond one segment
-//! triggers a rewrite.
+//! garbage need no copying and are dropped immediately. While the disk is nearly full, any garbage beyond the
+//! [`Allowance`] triggers a rewrite, even of the last segment. No rewrite copies more than the disk has room for.
 //!
 //! The planner picks the run of adjacent segments with the best ratio of gain to cost. The gain is the garbage bytes
 //! plus a fraction of a segment for each file eliminated, which merges small leftovers and keeps the file count
@@ -86,6 +86,16 @@ pub(crate) struct Conditions {
     max_bytes: u64,
     may_copy: bool,
     is_low_on_space: bool,
+    allowance: Allowance,
+}
+
+/// The limits that the free disk space sets for rewrites.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub struct Allowance {
+    /// The most that one rewrite may copy.
+    pub copy_bytes: u64,
+    /// The garbage that may remain while the disk is nearly full.
+    pub garbage_bytes: u64,
 }
 
 /// A callback that returns whether a record is still needed, given its revision, tombstone flag, payload and location.
@@ -141,20 +151,28 @@ impl RevLog {
         if busy || !may_copy && self.is_low_on_space {
             return None;
         }
+        if self.is_low_on_space {
+            self.seal_if_wasteful();
+        }
         let sealed = &self.table.segments[..self.table.segments.len().saturating_sub(self.open_segments())];
-        let conditions =
-            Conditions { sealed: sealed.len(), max_bytes, may_copy, is_low_on_space: self.is_low_on_space };
+        let conditions = Conditions {
+            sealed: sealed.len(),
+            max_bytes,
+            may_copy,
+            is_low_on_space: self.is_low_on_space,
+            allowance: self.allowance,
+        };
         if self.futile == Some(conditions) {
             return None;
         }
         // A corrupt segment is never rewritten: it stays in place, and no run spans it.
-        let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size::of(s, s.length));
+        let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size::of(s, s.file_bytes()));
         let sizes: Vec<Option<Size>> = sealed.iter().map(size).collect();
-        let share = if self.is_low_on_space { SHORT_SHARE } else { ALLOWED_SHARE };
-        let max_input = max_bytes.min(REWRITE_MAX_INPUT_BYTES);
-        let chosen = choose(&sizes, self.options.segment_bytes, max_input, share, may_copy);
+        let chosen = choose(&sizes, self.options.segment_bytes, conditions);
         self.futile = chosen.is_none().then_some(conditions);
         let segments = sealed[chosen?].to_vec();
+        // This drops the references to written files, which would keep their space in use.
+        drop(self.write_job());
         let token = Arc::new(());
         self.planned = Arc::downgrade(&token);
         Some(RewritePlan {
@@ -166,6 +184,30 @@ impl RevLog {
             compresses: self.compression.is_active(),
             token,
         })
+    }
+
+    /// Seals the last segment early if it has garbage that a rewrite should and could collect.
+    fn seal_if_wasteful(&mut self) {
+        let Some(last) = self.table.segments.last().filter(|_| self.defers_writes() && self.pending.is_empty()) else {
+            return;
+        };
+        let size = Size::of(last, last.end());
+        if size.garbage() > self.allowance.garbage_bytes && size.live <= self.allowance.copy_bytes {
+            self.active = None;
+        }
+    }
+
+    /// Sets the limits for the next rewrites. They are rounded, so that a small change does not cause a new search.
+    pub fn set_allowance(&mut self, Allowance { copy_bytes, garbage_bytes }: Allowance) {
+        let segment_bytes = self.options.segment_bytes;
+        let round = |bytes: u64| bytes & !((segment_bytes / 256).next_power_of_two() - 1);
+        let copy_bytes = if copy_bytes >= 2 * segment_bytes { u64::MAX } else { round(copy_bytes) };
+        self.allowance = Allowance { copy_bytes, garbage_bytes: round(garbage_bytes) };
+    }
+
+    /// Returns the space that rewrites and the next checkpoint could free.
+    pub fn garbage_bytes(&self) -> u64 {
+        self.table.segments.iter().map(|it| Size::of(it, it.end()).garbage()).sum::<u64>() + self.retired_bytes()
     }
 
     /// Sets whether the disk is nearly full, which makes rewrites collect garbage that they would otherwise tolerate.
@@ -195,7 +237,8 @@ impl RevLog {
         let start = segments.iter().position(|s| s.id == done.old[0].id).expect("rewritten segment is in the log");
         let range = start..start + done.old.len();
         let in_place = segments[range.clone()].iter().zip(&done.old).all(|(a, b)| Arc::ptr_eq(a, b));
-        assert!(in_place && range.end < segments.len(), "rewritten segments must be adjacent and sealed");
+        let is_sealed = self.active.as_ref().is_none_or(|active| done.old.iter().all(|old| old.id != active.id));
+        assert!(in_place && is_sealed, "rewritten segments must be adjacent and sealed");
         segments.splice(range, done.new.drain(..));
         self.generation += 1;
         for segment in done.old.drain(..) {
@@ -223,12 +266,12 @@ impl RevLog {
 
     /// Returns the total size of the retired files, which can be removed after a checkpoint.
     pub fn retired_bytes(&self) -> u64 {
-        self.retired.iter().map(|retired| retired.segment.length).sum()
+        self.retired.iter().map(|retired| retired.segment.file_bytes()).sum()
     }
 
     /// Returns the total size of the retired files that are waiting only for a checkpoint.
     pub fn reclaimable_bytes(&self) -> u64 {
-        self.retired.iter().filter(|retired| !retired.relocating).map(|retired| retired.segment.length).sum()
+        self.retired.iter().filter(|retired| !retired.relocating).map(|retired| retired.segment.file_bytes()).sum()
     }
 
     /// Drops the retired segments that `durable`, and thus every later manifest, omits, and returns a job that unlinks
@@ -259,7 +302,7 @@ impl RevLog {
 
     /// Returns the total size of the unlinked files that readers still hold open.
     pub fn pinned_bytes(&self) -> u64 {
-        self.unlinked.iter().filter_map(|segment| segment.upgrade()).map(|segment| segment.length).sum()
+        self.unlinked.iter().filter_map(|segment| segment.upgrade()).map(|segment| segment.file_bytes()).sum()
     }
 
     fn publish(&mut self, segments: Vec<Arc<Segment>>) {
@@ -288,17 +331,13 @@ impl Size {
 }
 
 /// Chooses the run of segments to rewrite, as the module documentation describes. `None` entries must not be rewritten.
-fn choose(
-    sealed: &[Option<Size>],
-    segment_bytes: u64,
-    max_input: u64,
-    share: (u64, u64),
-    may_copy: bool,
-) -> Option<std::ops::Range<usize>> {
+fn choose(sealed: &[Option<Size>], segment_bytes: u64, conditions: Conditions) -> Option<std::ops::Range<usize>> {
+    let Conditions { max_bytes, may_copy, is_low_on_space, allowance, .. } = conditions;
+    let max_input = max_bytes.min(REWRITE_MAX_INPUT_BYTES);
     let file: u64 = sealed.iter().flatten().map(|s| s.file).sum();
     let live: u64 = sealed.iter().flatten().map(|s| s.live).sum();
-    // On a nearly full disk, rewrite even a single segment if it is mostly garbage.
-    let slack = if share == SHORT_SHARE { segment_bytes / 2 } else { segment_bytes };
+    let (share, slack) =
+        if is_low_on_space { (SHORT_SHARE, allowance.garbage_bytes) } else { (ALLOWED_SHARE, segment_bytes) };
     let too_large = file > live / share.1 * share.0 + slack;
     let data: u64 = sealed.iter().flatten().map(|s| s.file.max(s.decoded)).sum();
     let too_many = sealed.len() as u64 > ALLOWED_FILES * data.div_ceil(segment_bytes) + SPARE_FILES;
@@ -319,7 +358,7 @@ fn choose(
             let files = (end - start) as u64;
             // A run also writes at most one segment, which bounds the memory used by its list of moves.
             let too_much = files > 1 && (input > max_input || decoded > segment_bytes);
-            if too_much || only_dead && live > 0 {
+            if too_much || live > allowance.copy_bytes || only_dead && live > 0 {
                 break;
             }
             let files_left = live.div_ceil(segment_bytes - SEGMENT_HEADER);
@@ -414,7 +453,7 @@ impl RewriteDone {
 
     /// Returns the total sizes of the old files and the new files.
     pub fn bytes(&self) -> (u64, u64) {
-        let sum = |segments: &[Arc<Segment>]| segments.iter().map(|segment| segment.length).sum();
+        let sum = |segments: &[Arc<Segment>]| segments.iter().map(|segment| segment.file_bytes()).sum();
         (sum(&self.old), sum(&self.new))
     }
 }
@@ -545,7 +584,7 @@ impl Output {
 
     /// Writes the buffer, and closes the current segment if it is full.
     fn write(&mut self) -> Result<(), LogError> {
-        if let Some(input) = self.sole_input.as_ref().filter(|input| SEGMENT_HEADER + self.bytes > input.length) {
+        if let Some(input) = self.sole_input.as_ref().filter(|input| SEGMENT_HEADER + self.bytes > input.file_bytes()) {
             input.note_growing_copy();
             let error = io::Error::other("a copy of its live records would be larger, so the segment is kept");
             return Err(LogError::io(&input.name, "rewrite")(error));

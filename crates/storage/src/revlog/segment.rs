@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     revision::Revision,
-    vfs::{File, Vfs},
+    vfs::{File, Vfs, is_disk_full},
 };
 
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
@@ -67,7 +67,7 @@ pub(crate) struct Segment {
     /// Revision of the first record, by which the table is sorted.
     pub(crate) first: Revision,
     pub(crate) file: Arc<dyn File>,
-    /// Length of the file, including preallocated space.
+    /// Length of the file, including preallocated space. 0 if the file grows with its records.
     pub(crate) length: u64,
     /// End of the last flushed record.
     end: AtomicU64,
@@ -130,6 +130,12 @@ pub(crate) fn header(id: u32) -> [u8; SEGMENT_HEADER as usize] {
     bytes
 }
 
+/// Truncates a segment. Even that can take space on a copy-on-write file system. The bytes beyond `len` then remain,
+/// as they may after a power failure, and are never read.
+pub(super) fn cut(file: &dyn File, len: u64) -> std::io::Result<()> {
+    file.set_len(len).or_else(|error| if is_disk_full(&error) { Ok(()) } else { Err(error) })
+}
+
 impl Segment {
     /// Creates a segment whose header and first records were just written to `file`.
     pub(crate) fn new(id: u32, file: Arc<dyn File>, length: u64, first: Revision, growth: Growth) -> Segment {
@@ -175,13 +181,15 @@ impl Segment {
             return Err(LogError::Foreign { file: name });
         }
         if let Some(segment_bytes) = active {
-            file.set_len(info.bytes).map_err(LogError::io(&name, "cut"))?;
+            cut(file.as_ref(), info.bytes).map_err(LogError::io(&name, "cut"))?;
             length = segment_bytes.max(info.bytes);
             match file.allocate(length) {
                 Ok(()) => {}
                 // A full disk must not prevent startup. Treat the segment as full; the next record starts a new
                 // segment, and its flush reports the error.
-                Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
+                Err(error) if is_disk_full(&error) => {
+                    // The file system may have kept a part of the allocation.
+                    _ = file.set_len(info.bytes);
                     length = info.bytes;
                 }
                 Err(error) => return Err(LogError::io(&name, "allocate")(error)),
@@ -204,11 +212,12 @@ impl Segment {
         })
     }
 
-    /// Returns a copy of this segment that uses `file`.
+    /// Returns a copy of this segment that uses `file`, which is not preallocated.
     pub(crate) fn with_file(&self, file: Arc<dyn File>) -> Segment {
         Segment {
             name: self.name.clone(),
             file,
+            length: 0,
             end: self.end().into(),
             synced: self.synced().into(),
             live: self.live().into(),
@@ -234,6 +243,10 @@ impl Segment {
     #[inline]
     pub(crate) fn end(&self) -> u64 {
         self.end.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn file_bytes(&self) -> u64 {
+        self.length.max(self.end())
     }
 
     pub(crate) fn live(&self) -> u64 {

@@ -1,6 +1,7 @@
 //! Makes flushed records durable. Sync jobs can run on any thread.
 //!
-//! A failed sync is never retried: every later sync job and flush of the log fails too.
+//! A failed sync is never retried: every later sync job of the log fails too, and so does every flush unless the
+//! cause was a full disk.
 
 use std::{
     path::PathBuf,
@@ -10,8 +11,8 @@ use std::{
     },
 };
 
-use super::{LogError, segment::Segment};
-use crate::vfs::Vfs;
+use super::{LogError, deferred::WriteJob, segment::Segment};
+use crate::vfs::{Vfs, is_disk_full};
 
 /// Number of bytes written back at a time before a sync.
 const WRITE_OUT_BYTES: u64 = 1 << 20;
@@ -21,6 +22,7 @@ const WRITE_OUT_BYTES: u64 = 1 << 20;
 pub(crate) struct SyncState {
     /// Set when a sync fails. The kernel may have discarded the dirty pages, so a later successful sync proves nothing.
     failed: AtomicBool,
+    failed_for_space: AtomicBool,
     /// `created` counts the files created so far, and `named` those whose directory entries are durable.
     created: AtomicU64,
     named: AtomicU64,
@@ -31,7 +33,12 @@ impl SyncState {
         if self.failed.load(Ordering::Acquire) { Err(LogError::Failed) } else { Ok(()) }
     }
 
-    pub(crate) fn fail(&self) {
+    pub(crate) fn has_failed_for_space(&self) -> bool {
+        self.failed_for_space.load(Ordering::Acquire)
+    }
+
+    fn fail(&self, error: &std::io::Error) {
+        self.failed_for_space.store(is_disk_full(error), Ordering::Release);
         self.failed.store(true, Ordering::Release);
     }
 
@@ -48,17 +55,24 @@ pub struct SyncJob {
     state: Arc<SyncState>,
     files: Vec<(Arc<Segment>, u64)>,
     created: u64,
+    write: WriteJob,
 }
 
 impl SyncJob {
-    pub(crate) fn new(vfs: Arc<dyn Vfs>, dir: PathBuf, state: Arc<SyncState>, segments: &[Arc<Segment>]) -> SyncJob {
+    pub(crate) fn new(
+        vfs: Arc<dyn Vfs>,
+        dir: PathBuf,
+        state: Arc<SyncState>,
+        segments: &[Arc<Segment>],
+        write: WriteJob,
+    ) -> SyncJob {
         let files = segments
             .iter()
             .map(|segment| (segment.clone(), segment.end()))
             .filter(|(segment, end)| segment.synced() < *end)
             .collect();
         let created = state.created.load(Ordering::Acquire);
-        SyncJob { vfs, dir, state, files, created }
+        SyncJob { vfs, dir, state, files, created, write }
     }
 
     /// Returns whether everything is already durable, so that `run` would do nothing.
@@ -66,10 +80,11 @@ impl SyncJob {
         self.files.is_empty() && self.state.named.load(Ordering::Acquire) >= self.created
     }
 
-    /// Syncs the files and then the directory. Blocks on disk I/O. A failure is permanent: every later job and flush of
-    /// the log returns [`LogError::Failed`].
+    /// Writes and syncs the files, and then the directory. Blocks on disk I/O. A failed sync is permanent: every later
+    /// job returns [`LogError::Failed`].
     pub fn run(self) -> Result<(), LogError> {
         self.state.check()?;
+        self.write.run()?;
         for (segment, end) in &self.files {
             if segment.synced() >= *end {
                 continue;
@@ -78,14 +93,14 @@ impl SyncJob {
                 segment.file.write_out(at, WRITE_OUT_BYTES.min(end - at));
             }
             segment.file.sync_data().map_err(|error| {
-                self.state.fail();
+                self.state.fail(&error);
                 LogError::io(&segment.name, "sync")(error)
             })?;
             segment.set_synced(*end);
         }
         if self.state.named.load(Ordering::Acquire) < self.created {
             self.vfs.sync_dir(&self.dir).map_err(|error| {
-                self.state.fail();
+                self.state.fail(&error);
                 LogError::io(&self.dir.display().to_string(), "sync directory")(error)
             })?;
             self.state.named.fetch_max(self.created, Ordering::AcqRel);

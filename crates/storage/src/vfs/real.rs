@@ -156,6 +156,8 @@ pub(super) struct RealFile {
     file: Option<fs::File>,
     /// The cached length. Another handle may have extended the file, so a view beyond this length refreshes it.
     len: AtomicU64,
+    /// See [`File::expect_len`].
+    expected_len: AtomicU64,
     /// `maps[c]` covers the first `2^(c + SMALLEST_MAP_LOG2)` bytes, whether or not the file is that long yet.
     maps: [OnceLock<MmapRaw>; MAP_CLASSES],
     #[cfg(target_os = "linux")]
@@ -175,6 +177,7 @@ impl RealFile {
         Ok(Self {
             file: Some(file),
             len,
+            expected_len: AtomicU64::new(0),
             maps,
             #[cfg(target_os = "linux")]
             residency: Default::default(),
@@ -197,7 +200,8 @@ impl RealFile {
 
     #[inline]
     fn map(&self, file_len: u64) -> io::Result<&MmapRaw> {
-        let log2 = file_len.next_power_of_two().trailing_zeros().max(SMALLEST_MAP_LOG2);
+        let len = file_len.max(self.expected_len.load(Ordering::Relaxed));
+        let log2 = len.next_power_of_two().trailing_zeros().max(SMALLEST_MAP_LOG2);
         let class = (log2 - SMALLEST_MAP_LOG2) as usize;
         let slot = self.maps.get(class).ok_or(io::ErrorKind::FileTooLarge)?;
         slot.get().map_or_else(|| self.create_map(slot, log2), Ok)
@@ -288,6 +292,10 @@ impl File for RealFile {
             0 => Ok(()),
             error => Err(io::Error::from_raw_os_error(error)),
         }
+    }
+
+    fn expect_len(&self, len: u64) {
+        self.expected_len.store(len, Ordering::Relaxed);
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

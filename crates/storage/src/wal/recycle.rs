@@ -110,7 +110,7 @@ impl Wal {
             let path = self.dir.join(&name);
             if segment::is_temporary(&name) {
                 self.vfs.remove(&path).map_err(WalError::io("remove", &path))?;
-            } else if segment::is_spare(&name) {
+            } else if segment::is_spare(&name) && name != super::ballast::NAME {
                 let file = self.vfs.open(&path).map_err(WalError::io("open", &path))?;
                 let len = file.len().map_err(WalError::io("read", &path))?;
                 if len == self.options.segment_bytes && self.spares.len() < MAX_SPARES {

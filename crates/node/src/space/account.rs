@@ -1,0 +1,207 @@
+//! Applies the budget to a running member's volumes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use cetera_proto::ceterapb::Room;
+use cetera_storage::revlog::{Allowance, Usage};
+
+use super::budget::Budget;
+use super::measurement::DiskSpace;
+
+/// Stands for a volume that has not been measured or has no size. Sums of it do not overflow.
+pub(super) const UNLIMITED: u64 = 1 << 55;
+/// How long the file system may take to free the files that reclamation has replaced.
+const RELEASE_MS: u64 = 1_000;
+
+/// The free space that the last snapshot would have needed, or 0 if it fit. The receiver sets it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SnapshotNeed(Arc<AtomicU64>);
+
+impl SnapshotNeed {
+    pub(crate) fn set(&self, bytes: u64) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Account {
+    pub(crate) budget: Budget,
+    pub(crate) snapshot_need: SnapshotNeed,
+    /// The store's counters as of the last step.
+    usage: Usage,
+    /// The last measurement of both volumes, and the bytes that the store had written before it.
+    free: u64,
+    wal_free: u64,
+    written: u64,
+    /// The same count for the measurement in progress.
+    written_next: u64,
+    /// The unused space in the files of the write-ahead log, and whether it may create more.
+    log: (i64, bool),
+    /// The part of the reserve that reclamation is using, and will return.
+    loan: u64,
+    /// The limit on that loan, and when it lapses.
+    lent: (u64, u64),
+    /// The store's counters at the start of the grace for entries, and of that for tombstones.
+    grace_from: (u64, u64),
+    compacted: i64,
+    has_ballast: bool,
+    has_made_room: bool,
+}
+
+impl Account {
+    pub(crate) fn new(budget: Budget, snapshot_need: SnapshotNeed, usage: Usage) -> Self {
+        let mut account = Self {
+            budget,
+            snapshot_need,
+            usage,
+            free: UNLIMITED,
+            wal_free: UNLIMITED,
+            written: 0,
+            written_next: 0,
+            log: (0, true),
+            loan: 0,
+            lent: (0, 0),
+            grace_from: (0, 0),
+            compacted: 0,
+            has_ballast: false,
+            has_made_room: false,
+        };
+        account.store_replaced(usage);
+        account
+    }
+
+    pub(crate) fn store_replaced(&mut self, usage: Usage) {
+        let written = usage.appended.saturating_sub(usage.unwritten);
+        (self.usage, self.written, self.written_next) = (usage, written, written);
+        self.grace_from = (usage.appended, usage.tombstones);
+        self.snapshot_need.set(0);
+    }
+
+    /// Records the store's counters. Each compaction renews the grace for tombstones, once the last ones are written.
+    pub(crate) fn update(&mut self, usage: Usage, leased: u64, compacted: i64) {
+        (self.usage, self.budget.leased) = (usage, leased);
+        let is_roomy = self.budget.for_tombstones(self.free(), usage.live) > self.budget.grace();
+        if is_roomy || compacted != self.compacted && usage.unwritten == 0 {
+            (self.grace_from.1, self.compacted) = (usage.tombstones, compacted);
+        }
+        if self.budget.for_entries(self.free()) > self.budget.grace() {
+            self.grace_from.0 = usage.appended;
+        }
+    }
+
+    pub(crate) fn set_log(&mut self, unused: i64, may_grow: bool) {
+        self.log = (unused, may_grow);
+    }
+
+    /// Records that a checkpoint, and possibly a copy of a segment, are using the reserve.
+    pub(crate) fn lend(&mut self, is_copying: bool, now_ms: u64) {
+        let bytes = self.budget.checkpoints + if is_copying { self.budget.store_segment } else { 0 };
+        self.lent = (bytes.max(self.lent_bytes(now_ms)), now_ms + RELEASE_MS);
+    }
+
+    fn lent_bytes(&self, now_ms: u64) -> u64 {
+        if now_ms < self.lent.1 { self.lent.0 } else { 0 }
+    }
+
+    /// Returns whether the next step of reclamation or the next put may be waiting for a measurement.
+    pub(crate) fn is_changing(&self, now_ms: u64) -> bool {
+        now_ms < self.lent.1 && self.spare() == 0
+    }
+
+    pub(crate) fn measuring(&mut self) {
+        self.written_next = self.usage.appended.saturating_sub(self.usage.unwritten);
+    }
+
+    pub(crate) fn measured(&mut self, space: &DiskSpace, now_ms: u64) {
+        let known = |free: Option<u64>| free.filter(|_| self.budget.base > 0).map_or(UNLIMITED, |it| it.min(UNLIMITED));
+        let before = if self.free == UNLIMITED { 0 } else { self.free + self.loan };
+        let expected = before.saturating_sub(self.written_next.saturating_sub(self.written));
+        (self.free, self.wal_free, self.written) = (known(space.free), known(space.wal_free), self.written_next);
+        self.loan = expected.saturating_sub(self.free).min(self.lent_bytes(now_ms));
+        self.budget.checkpoints = space.checkpoint;
+    }
+
+    /// Returns the store's free space once its records are written. A failed write overrides the measurement, which
+    /// does not show every quota.
+    fn free(&self) -> u64 {
+        let pending = self.usage.appended.saturating_sub(self.written);
+        if self.usage.lacks_space { 0 } else { self.free.saturating_sub(pending) }
+    }
+
+    /// See [`Budget::spare`].
+    pub(crate) fn spare(&self) -> u64 {
+        self.budget.spare(self.free())
+    }
+
+    /// Returns the free space of the write-ahead log's volume, less the reserve.
+    pub(crate) fn wal_spare(&self) -> i64 {
+        (self.wal_free as i64).saturating_sub_unsigned(self.budget.reserve())
+    }
+
+    /// Returns whether even an overwrite in the write-ahead log may fail, as on a copy-on-write file system.
+    pub(crate) fn is_log_volume_exhausted(&self) -> bool {
+        self.wal_free < self.budget.grace()
+    }
+
+    /// Returns the bytes of entries that the write-ahead log can take, less some room for votes and deletes.
+    pub(crate) fn log_room(&self) -> u64 {
+        let ((unused, may_grow), segment) = (self.log, self.budget.wal_segment);
+        let new_files = if may_grow { self.wal_free - self.wal_free % segment } else { 0 };
+        new_files.saturating_add_signed(unused).saturating_sub(segment / 8)
+    }
+
+    fn put_room(&self) -> u64 {
+        let of_log = if self.is_log_volume_exhausted() { 0 } else { self.log_room() };
+        let of_store = (self.free() + self.loan).saturating_sub(self.budget.reserve());
+        of_store.min(self.free()).min(of_log.saturating_sub(self.budget.wal_segment / 8))
+    }
+
+    pub(crate) fn room(&self) -> Room {
+        let (budget, usage, free) = (self.budget, self.usage, self.free());
+        let grace = |count: u64, from| budget.grace().saturating_sub(count.saturating_sub(from));
+        Room {
+            put_bytes: self.put_room(),
+            delete_bytes: budget.for_tombstones(free, usage.live).max(grace(usage.tombstones, self.grace_from.1)),
+            entry_bytes: budget.for_entries(free).max(grace(usage.appended, self.grace_from.0)),
+            snapshot_lacks_bytes: self.snapshot_need.0.load(Ordering::Relaxed).saturating_sub(self.free),
+            ..Room::default()
+        }
+    }
+
+    /// Returns the limits for the next step of reclamation. Only the first step after a checkpoint may use the reserve.
+    pub(crate) fn allowance(&self, retired_bytes: u64) -> Allowance {
+        let above_reserve = self.free().saturating_sub(self.budget.reserve());
+        let copy_bytes = match retired_bytes {
+            0 => self.budget.for_copy(self.free()),
+            retired => above_reserve.saturating_sub(retired),
+        };
+        Allowance { copy_bytes, garbage_bytes: self.budget.tolerated_garbage(above_reserve) }
+    }
+
+    /// See [`Budget::checkpoint_interval`].
+    pub(crate) fn checkpoint_interval(&self) -> u64 {
+        self.budget.checkpoint_interval(self.put_room())
+    }
+
+    /// Returns whether to fill the ballast now: at startup, and after its volume has been nearly full.
+    pub(crate) fn take_ballast_due(&mut self) -> bool {
+        let fits = (2 * self.budget.wal_segment..UNLIMITED).contains(&self.wal_free) && self.can_write();
+        !std::mem::replace(&mut self.has_ballast, fits) && fits
+    }
+
+    /// Returns whether to free the space that is held back, because reclamation has none, and would return more. This
+    /// happens once per shortage.
+    pub(crate) fn take_rescue_due(&mut self, garbage_bytes: impl FnOnce() -> u64) -> bool {
+        self.has_made_room &= !self.can_write();
+        let is_due =
+            !self.has_made_room && self.budget.for_copy(self.free()) == 0 && garbage_bytes() > self.budget.ballast();
+        self.has_made_room |= is_due;
+        is_due
+    }
+
+    /// Returns whether both logs have some room to work in.
+    pub(crate) fn can_write(&self) -> bool {
+        self.budget.for_entries(self.free()) > self.budget.wal_segment && self.log_room() > 0
+    }
+}
