@@ -17,6 +17,7 @@ use cetera_mvcc::{Store, View};
 
 use crate::job::Job;
 use crate::limits;
+use crate::space::Budget;
 
 /// Estimated checkpoint bytes per key. Used only for scheduling.
 const INDEX_BYTES_PER_KEY: u64 = 32;
@@ -32,8 +33,6 @@ const RETIRED_BYTES_PER_INDEX_BYTE: u64 = 8;
 /// A checkpoint that would free less waits a second for each this many bytes of the previous one. Under heavy writes,
 /// the log makes one due first.
 const RECLAIM_BYTES_PER_SECOND: u64 = 2 << 20;
-/// The longer log and the retired segments may each take one part in this many of their disk's spare space.
-const SPACE_SHARE: u64 = 4;
 
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
@@ -126,7 +125,7 @@ impl Checkpoints {
 
     /// Records the size that the write-ahead log could reach.
     pub(crate) fn set_log_capacity(&mut self, bytes: u64) {
-        self.room_bytes = (bytes / SPACE_SHARE).min(limits::CHECKPOINT_BULK_BYTES_MAX);
+        self.room_bytes = Budget::share(bytes).min(limits::CHECKPOINT_BULK_BYTES_MAX);
     }
 
     /// Sets the log bytes after which the disk space calls for a checkpoint.
@@ -136,7 +135,7 @@ impl Checkpoints {
 
     /// Returns how many bytes of retired segments may await a checkpoint on a disk with this much spare space.
     pub(crate) fn retired_allowance(&self, view: &View, spare_bytes: u64) -> u64 {
-        (self.expected_bytes(view) * RETIRED_BYTES_PER_INDEX_BYTE).min(spare_bytes / SPACE_SHARE)
+        (self.expected_bytes(view) * RETIRED_BYTES_PER_INDEX_BYTE).min(Budget::share(spare_bytes))
     }
 
     pub(crate) fn log_bytes(&self) -> u64 {

@@ -149,11 +149,13 @@ impl Conditions {
     /// Returns the conditions that a member's messages show. `fastest_ms` is the sync latency of the fastest other
     /// voter.
     pub(crate) fn of_peer(disk: DiskStatus, is_fenced: bool, fastest_ms: Option<u32>, election_ms: u64) -> Conditions {
-        let latency_ms = u64::from(disk.latency_ms);
+        let (latency_ms, room) = (u64::from(disk.latency_ms), disk.room.unwrap_or_default());
         let is_outrun = fastest_ms.is_some_and(|ms| u64::from(ms) * limits::HANDOVER_FACTOR <= latency_ms);
         let all = [
             (is_fenced, Condition::Fenced),
-            (disk.is_full, Condition::DiskFull),
+            (room.snapshot_lacks_bytes > 0, Condition::SnapshotSpace),
+            (room.is_behind && room.snapshot_lacks_bytes == 0, Condition::DiskBehind),
+            (disk.is_full && !room.is_behind, Condition::DiskFull),
             (is_outrun && latency_ms >= limits::STALL_ELECTIONS * election_ms, Condition::DiskStalled),
             (latency_ms >= limits::request_timeout_ms(election_ms), Condition::DiskHung),
             (disk.slow_ms > 0, Condition::DiskSlow),

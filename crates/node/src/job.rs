@@ -88,8 +88,11 @@ pub enum Job {
         bytes: u64,
         seed: u64,
     },
-    /// Frees the checkpoint's copy and half of the ballast, so that reclamation can start on a full disk.
-    ReleaseSpace,
+    /// Frees the checkpoint's copy and part of the ballast, so that reclamation can start on a full disk.
+    /// The shell also removes the spare segments.
+    ReleaseSpace {
+        kept_bytes: u64,
+    },
 }
 
 /// The work that waits for a [`Job::Load`].
@@ -153,7 +156,7 @@ impl fmt::Debug for Job {
             Self::RemoveOlder { index, log, .. } => write!(f, "RemoveOlder({index}, {log})"),
             Self::RaiseFormat => f.write_str("RaiseFormat"),
             Self::HoldSpace { .. } => f.write_str("HoldSpace"),
-            Self::ReleaseSpace => f.write_str("ReleaseSpace"),
+            Self::ReleaseSpace { .. } => f.write_str("ReleaseSpace"),
         }
     }
 }
@@ -295,9 +298,9 @@ impl Job {
                 let _ = ballast::fill(vfs.as_ref(), &checkpoints.with_file_name(datadir::WAL), bytes, seed);
                 JobDone::SpaceAdjusted
             }
-            Self::ReleaseSpace => {
+            Self::ReleaseSpace { kept_bytes } => {
                 let _ = checkpoint::remove_copies(vfs, checkpoints);
-                let _ = ballast::halve(vfs.as_ref(), &checkpoints.with_file_name(datadir::WAL));
+                let _ = ballast::shrink(vfs.as_ref(), &checkpoints.with_file_name(datadir::WAL), kept_bytes);
                 JobDone::SpaceAdjusted
             }
             Self::SyncLog(sync) => match sync.run() {

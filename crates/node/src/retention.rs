@@ -10,6 +10,7 @@ use cetera_storage::wal::WalReader;
 
 use crate::limits;
 use crate::published::MemberProgress;
+use crate::space::Budget;
 
 /// The number of samples of the log's end that span the recent period.
 const MARKS: u64 = 18;
@@ -123,7 +124,7 @@ impl Retention {
 
     /// Returns the most log that the disk can spare for inactive members and the archive.
     pub(crate) fn optional_bytes(&self) -> u64 {
-        self.space_bytes / limits::SILENT_SPACE_SHARE
+        Budget::share(self.space_bytes)
     }
 
     pub(crate) fn following_bytes(&self) -> u64 {
@@ -135,7 +136,7 @@ impl Retention {
         let (worthwhile, allowed) = match is_active {
             true => (
                 self.minimums.following_bytes.max(2 * self.store_bytes),
-                self.following_bytes.min(self.space_bytes / limits::FOLLOWING_SPACE_SHARE),
+                self.following_bytes.min(Budget::share_for_catching_up(self.space_bytes)),
             ),
             false => (self.minimums.silent_bytes.max(self.store_bytes), self.silent_bytes.min(self.optional_bytes())),
         };
@@ -149,7 +150,7 @@ impl Retention {
 
     /// Returns whether the log is larger than the free disk space warrants.
     pub(crate) fn lacks_space(&self) -> bool {
-        self.wal.stored_bytes_from(1) > self.space_bytes / limits::FOLLOWING_SPACE_SHARE
+        self.wal.stored_bytes_from(1) > Budget::share_for_catching_up(self.space_bytes)
     }
 
     /// Returns the last index that the log may release.

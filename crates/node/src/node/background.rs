@@ -155,6 +155,7 @@ impl Node {
                     self.outgoing.on_created(None, self.now_ms);
                     return Ok(());
                 }
+                self.space.account.checkpointed();
                 self.outgoing.on_created(snapshot, self.now_ms);
                 let removal = self.state.store_mut().log_mut().take_retired(&manifest);
                 // The disk space is freed only once no published state holds the files open.

@@ -70,8 +70,9 @@ impl Node {
     }
 
     fn facts(&self) -> Facts {
-        let is_replica = is_replica_id(self.config.member_id);
-        let quota = self.space.voters_quota.filter(|_| is_replica).map(|(bytes, _)| bytes).or(self.config.quota_bytes);
+        let of_voters = self.space.voters_quota.map(|(bytes, _)| bytes);
+        let own = self.config.quota_bytes.filter(|_| of_voters.is_none() || !is_replica_id(self.config.member_id));
+        let quota = own.into_iter().chain(of_voters).min();
         Facts {
             is_reverted: self.standing == Standing::Reverted,
             is_corrupt: self.health.has_hit_corruption() || self.state.store().log().is_corrupt(),

@@ -88,6 +88,10 @@ fn is_append(body: Option<&Body>) -> bool {
     matches!(body, Some(Body::Raft(message)) if matches!(message.r#type(), MsgApp | MsgAppResp | MsgProp))
 }
 
+fn request_of(entry: &raftpb::Entry) -> &[u8] {
+    if entry.r#type() == EntryType::EntryNormal { &entry.data } else { &[] }
+}
+
 fn rejection_of(write: Footprint) -> Rejection {
     if write.growth > 0 { Rejection::NoSpace } else { Rejection::NoSpaceToDelete }
 }
@@ -126,7 +130,7 @@ impl Node {
             effects.jobs.push(Job::HoldSpace { bytes, seed });
         }
         if self.space.account.take_rescue_due(|| self.state.store().log().garbage_bytes()) {
-            effects.jobs.push(Job::ReleaseSpace);
+            effects.jobs.push(Job::ReleaseSpace { kept_bytes: self.space.account.budget.ballast() / 2 });
         }
     }
 
@@ -154,7 +158,8 @@ impl Node {
     /// Acts on the other members' reports. Called on every tick.
     pub(super) fn review_space(&mut self) {
         let position = (self.group.term(), self.group.last_index());
-        self.space.declined = self.space.declined.filter(|it| it.position == position && !self.has_room_for(it));
+        self.space.declined =
+            self.space.declined.filter(|it| it.position == position && !self.has_room_for(it, self.own_room()));
         self.space.others.retain(|member, _| self.state.membership().get(*member).is_some());
         let rooms = self.other_voters().filter_map(|voter| self.space.others.get(&voter));
         let reported = rooms.filter(|room| !room.is_behind).map(|room| room.index).fold(self.space.own.index, u64::min);
@@ -191,9 +196,11 @@ impl Node {
     fn voters_quota(&self) -> Option<(u64, u64)> {
         let room = |id| if id == self.config.member_id { Some(&self.space.own) } else { self.space.others.get(&id) };
         let quota = |id| Some((room(id)?.quota_bytes.unwrap_or(u64::MAX), id));
-        let mut quotas: Vec<_> = self.state.conf_state().voters.into_iter().filter_map(quota).collect();
+        let voters = self.state.conf_state().voters;
+        let mut quotas: Vec<_> = voters.iter().copied().filter_map(quota).collect();
         quotas.sort_unstable();
-        quotas.len().checked_sub(self.quorum()).map(|at| quotas[at])
+        // The voters that have not reported may have larger ones.
+        quotas.get(voters.len().checked_sub(self.quorum())?).copied()
     }
 
     /// Returns the room for new writes, or `None` if the leader decides. Under a leader that reports no room, each
@@ -202,13 +209,15 @@ impl Node {
         if !self.leads() && self.space.others.contains_key(&self.group.leader()) {
             return None;
         }
-        let own = self.space.in_flight.left_of(&self.space.own);
+        let own = self.own_room();
         if !self.leads() || self.published.is_alone {
             return Some(own);
         }
         let left = |voter| match self.space.others.get(&voter) {
             Some(room) => self.space.in_flight.left_of(room),
-            None => Admission::unknown(self.disks.of(voter).is_some_and(|disk| disk.is_full)),
+            None => {
+                Admission::unknown(self.disks.of(voter).is_some_and(|disk| disk.is_full), &self.space.account.budget)
+            }
         };
         let mut running: Vec<_> = self.other_voters().map(left).chain([own]).collect();
         let mut admission = Admission::of_quorum(own, &mut running, self.quorum());
@@ -247,7 +256,7 @@ impl Node {
         let (mut admitted, mut refusal) = (Footprint::default(), Refusal::default());
         let Some(mut admission) = self.admission().filter(|_| self.leads()) else { return admitted };
         entries.retain(|entry| {
-            let request = if entry.r#type() == EntryType::EntryNormal { &entry.data[..] } else { &[] };
+            let request = request_of(entry);
             let Err(rejection) = self.admit(request, &mut admission, &mut admitted) else { return true };
             let ids = if rejection == Rejection::NoSpace { &mut refusal.puts } else { &mut refusal.deletes };
             ids.extend(request_id(request));
@@ -273,35 +282,43 @@ impl Node {
         }
     }
 
-    /// Passes an append to the group, or drops it as if it were lost because the disk is slow or full.
-    pub(super) fn take_append(&mut self, message: raftpb::Message) {
+    /// Passes the entries that fit to the group. The rest are dropped as if they were lost, and so is the whole append
+    /// while the disk is slow.
+    pub(super) fn take_append(&mut self, mut message: raftpb::Message) {
         // The leader's checks for lost entries, which have no commit index, would make it send them again.
         let is_blocked = self.backlog_room() == 0 || self.space.declined.is_some();
         if is_blocked && (!message.entries.is_empty() || message.commit == 0) {
             return;
         }
         let position @ (term, last_index) = (self.group.term(), self.group.last_index());
-        let mut append = Append { position, footprint: Footprint::default(), log_bytes: 0 };
-        if message.term >= term && message.index <= last_index {
-            for entry in message.entries.iter().filter(|it| it.index > last_index) {
-                if entry.r#type() == EntryType::EntryNormal {
-                    let negligible = (self.space.own.put_bytes / 2).saturating_sub(append.footprint.bytes());
-                    append.footprint.include(self.state.footprint(&entry.data, negligible));
+        let (room, mut taken) = (self.own_room(), Append { position, footprint: Footprint::default(), log_bytes: 0 });
+        let follows = message.term >= term && message.index <= last_index;
+        for (at, entry) in message.entries.iter().enumerate().filter(|(_, it)| follows && it.index > last_index) {
+            let footprint = self.state.footprint(request_of(entry), room.negligible());
+            let mut append = Append { log_bytes: taken.log_bytes + entry.data.len() as u64, ..taken };
+            append.footprint.include(footprint);
+            if footprint.bytes() > 0 && !self.has_room_for(&append, room) {
+                // Applying the earlier entries may show that this one deletes less.
+                self.space.declined = (entry.index == self.state.applied_index() + 1).then_some(append);
+                if at == 0 {
+                    return;
                 }
-                append.log_bytes += entry.data.len() as u64;
+                message.entries.truncate(at);
+                break;
             }
-        }
-        if append.footprint.bytes() > 0 && !self.has_room_for(&append) {
-            self.space.declined = Some(append);
-            return;
+            taken = append;
         }
         self.group.step(message);
-        self.note_appended(last_index, append.footprint);
+        self.note_appended(last_index, taken.footprint);
+    }
+
+    fn own_room(&self) -> Admission {
+        self.space.in_flight.left_of(&Room { is_behind: false, ..self.space.own })
     }
 
     /// A voter that the quorum needs takes whatever its log and its memory can hold. Otherwise, the puts that were in
     /// flight when the disks filled up would block the deletes, and a new leader's reads.
-    fn has_room_for(&self, append: &Append) -> bool {
+    fn has_room_for(&self, append: &Append, own: Admission) -> bool {
         let is_needed = || {
             let follows = |voter: &u64| {
                 *voter == self.group.leader()
@@ -311,7 +328,6 @@ impl Node {
                 && self.other_voters().filter(follows).count() < self.quorum()
                 && self.state.store().log().unwritten_bytes() < self.config.backlog_bytes as u64
         };
-        let own = self.space.in_flight.left_of(&Room { is_behind: false, ..self.space.own });
         let is_logged = append.footprint.growth == 0 || append.log_bytes <= self.space.account.log_room();
         is_logged && (own.holds(append.footprint) || is_needed())
     }

@@ -8,6 +8,7 @@
 //! the log would have a hole. The member stops acknowledging entries and voting.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cetera_bugs::{Bug, is_injected};
@@ -159,7 +160,7 @@ impl LogWriter {
         let error = error.or_else(|| if must_sync { self.wal.sync().err() } else { None });
         let is_waiting = error.is_none() && count < writes.len();
         self.is_disk_full |= is_waiting;
-        space.is_waiting.store(is_waiting, std::sync::atomic::Ordering::Release);
+        space.is_waiting.store(is_waiting, Ordering::Release);
         self.note(space);
         let prepare = self.prepare_job(now_ms);
         if error.is_some() {
@@ -218,7 +219,10 @@ impl LogWriter {
         if let count @ 1.. = std::mem::take(&mut self.unhurried_segments) {
             self.spares = count.clamp(self.spares.saturating_sub(1), SPARES_MAX);
         }
-        let released = self.wal.release_keeping(index, self.spares);
+        let mut released = self.wal.release_keeping(index, self.spares);
+        if space.sheds_spares.swap(false, Ordering::AcqRel) {
+            released = released.and_then(|()| self.wal.trim_spares(0));
+        }
         self.find_space(space);
         match released {
             // The member keeps serving reads after the log has failed.

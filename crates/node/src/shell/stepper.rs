@@ -1,6 +1,7 @@
 //! Runs the node's turns. A turn takes all queued events as one batch, steps the node, and performs the effects in the
 //! order described in [`crate::shell`]. Any thread may run a turn, but only one at a time.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cetera_storage::revlog::WriteJob;
@@ -209,6 +210,12 @@ impl Stepper {
         }
         // Drop the previous state only now, so that freeing its memory does not delay the replies.
         drop(before);
+        if effects.jobs.iter().any(|job| matches!(job, Job::ReleaseSpace { .. }))
+            && let Some(space) = env.log_space()
+        {
+            space.sheds_spares.store(true, Ordering::Release);
+            effects.release_wal.get_or_insert(0);
+        }
         let released = effects.release_wal.is_none_or(|index| env.release_log(index));
         if !released || !effects.jobs.into_iter().all(|job| env.work(job)) {
             return Err(Fatal("a background worker thread has exited".into()));

@@ -212,7 +212,8 @@ fn a_proposal_is_rejected_without_side_effects_if_the_log_is_full() {
     env.has_log_space = false;
     env.inbox.send(propose(1));
     stepper.turns(&mut env).expect("turns");
-    assert_eq!(env.left(), ["replies"]);
+    assert_eq!(env.left(), ["replies", "published"]);
+    assert!(env.is_disk_low);
     assert!(matches!(env.replies[..], [Reply::Rejected(Rejection::NoSpace)]));
 }
 
@@ -360,8 +361,8 @@ fn writes_wait_for_space_and_stop_after_a_failure() {
     assert!(queue.iter().map(|write| write.number).eq(last + 1..=34));
     disk.clear_faults();
     log.find_space(&space);
-    assert!(space.has(1 << 20));
     assert!(matches!(log.write(&mut queue, &space, 0).event, Some(Event::Persisted(34))));
+    assert!(space.has(1 << 20));
 
     disk.fail(Fault::once(Op::Sync, FaultError::Eio).path("/wal"));
     let mut all = writes(2);

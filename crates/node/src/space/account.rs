@@ -47,6 +47,8 @@ pub(crate) struct Account {
     compacted: i64,
     has_ballast: bool,
     has_made_room: bool,
+    /// A write has failed since the last checkpoint, so any space that appears goes to reclamation first.
+    owes_checkpoint: bool,
 }
 
 impl Account {
@@ -66,6 +68,7 @@ impl Account {
             compacted: 0,
             has_ballast: false,
             has_made_room: false,
+            owes_checkpoint: false,
         };
         account.store_replaced(usage);
         account
@@ -81,6 +84,7 @@ impl Account {
     /// Records the store's counters. Each compaction renews the grace for tombstones, once the last ones are written.
     pub(crate) fn update(&mut self, usage: Usage, leased: u64, compacted: i64) {
         (self.usage, self.budget.leased) = (usage, leased);
+        self.owes_checkpoint |= usage.lacks_space;
         let is_roomy = self.budget.for_tombstones(self.free(), usage.live) > self.budget.grace();
         if is_roomy || compacted != self.compacted && usage.unwritten == 0 {
             (self.grace_from.1, self.compacted) = (usage.tombstones, compacted);
@@ -88,6 +92,11 @@ impl Account {
         if self.budget.for_entries(self.free()) > self.budget.grace() {
             self.grace_from.0 = usage.appended;
         }
+    }
+
+    /// Records a finished checkpoint. It has a new copy, and is an occasion to check the ballast.
+    pub(crate) fn checkpointed(&mut self) {
+        (self.owes_checkpoint, self.has_made_room, self.has_ballast) = (false, false, false);
     }
 
     pub(crate) fn set_log(&mut self, unused: i64, may_grow: bool) {
@@ -131,7 +140,7 @@ impl Account {
 
     /// See [`Budget::spare`].
     pub(crate) fn spare(&self) -> u64 {
-        self.budget.spare(self.free())
+        if self.owes_checkpoint { 0 } else { self.budget.spare(self.free()) }
     }
 
     /// Returns the free space of the write-ahead log's volume, less the reserve.
@@ -152,7 +161,7 @@ impl Account {
     }
 
     fn put_room(&self) -> u64 {
-        let of_log = if self.is_log_volume_exhausted() { 0 } else { self.log_room() };
+        let of_log = if self.is_log_volume_exhausted() || self.owes_checkpoint { 0 } else { self.log_room() };
         let of_store = (self.free() + self.loan).saturating_sub(self.budget.reserve());
         of_store.min(self.free()).min(of_log.saturating_sub(self.budget.wal_segment / 8))
     }
@@ -162,7 +171,10 @@ impl Account {
         let grace = |count: u64, from| budget.grace().saturating_sub(count.saturating_sub(from));
         Room {
             put_bytes: self.put_room(),
-            delete_bytes: budget.for_tombstones(free, usage.live).max(grace(usage.tombstones, self.grace_from.1)),
+            delete_bytes: budget
+                .for_tombstones(free + self.loan, usage.live)
+                .min(budget.for_entries(free))
+                .max(grace(usage.tombstones, self.grace_from.1)),
             entry_bytes: budget.for_entries(free).max(grace(usage.appended, self.grace_from.0)),
             snapshot_lacks_bytes: self.snapshot_need.0.load(Ordering::Relaxed).saturating_sub(self.free),
             ..Room::default()
@@ -181,17 +193,19 @@ impl Account {
 
     /// See [`Budget::checkpoint_interval`].
     pub(crate) fn checkpoint_interval(&self) -> u64 {
-        self.budget.checkpoint_interval(self.put_room())
+        if self.owes_checkpoint { 0 } else { self.budget.checkpoint_interval(self.put_room()) }
     }
 
-    /// Returns whether to fill the ballast now: at startup, and after its volume has been nearly full.
+    /// Returns whether to fill the ballast now: at startup, after a checkpoint, and after its volume has been nearly full.
     pub(crate) fn take_ballast_due(&mut self) -> bool {
-        let fits = (2 * self.budget.wal_segment..UNLIMITED).contains(&self.wal_free) && self.can_write();
+        let fits = (2 * self.budget.wal_segment..UNLIMITED).contains(&self.wal_free)
+            && self.can_write()
+            && !self.owes_checkpoint;
         !std::mem::replace(&mut self.has_ballast, fits) && fits
     }
 
     /// Returns whether to free the space that is held back, because reclamation has none, and would return more. This
-    /// happens once per shortage.
+    /// happens once per shortage and checkpoint.
     pub(crate) fn take_rescue_due(&mut self, garbage_bytes: impl FnOnce() -> u64) -> bool {
         self.has_made_room &= !self.can_write();
         let is_due =

@@ -70,8 +70,9 @@ pub(crate) struct Admission {
 
 impl Admission {
     /// Returns the room of a member that reports none. The previous release says only whether it is full.
-    pub(crate) fn unknown(is_full: bool) -> Self {
-        Self { put: if is_full { 0 } else { UNLIMITED }, delete: UNLIMITED, entry: UNLIMITED }
+    pub(crate) fn unknown(is_full: bool, budget: &Budget) -> Self {
+        let (put, rest) = if is_full { (0, budget.store_segment) } else { (UNLIMITED, UNLIMITED) };
+        Self { put, delete: rest, entry: rest }
     }
 
     /// Returns the room that a `quorum` of the `running` voters has, or that all have if they are fewer. The leader is
@@ -91,13 +92,13 @@ impl Admission {
     /// Takes the room for a write if it fits. The store has `store_bytes` of records.
     ///
     /// The last put may overdraw the room, so that a cluster that refuses a put also says that it is full. A delete may
-    /// use reclamation's room in proportion to its share of the store, because that much less remains to be copied.
+    /// use reclamation's room in proportion to the share of the store that it frees, which need not be copied.
     pub(crate) fn admit(&mut self, write: Footprint, budget: &Budget, store_bytes: u64) -> bool {
         let fits = if write.growth > 0 {
             self.put > 0 && write.bytes() <= self.entry.min(self.put + budget.wal_segment)
         } else {
             write.tombstones <= self.delete || {
-                let percent = (75 * write.deleted / store_bytes.max(1)).min(75);
+                let percent = (75 * write.deleted.saturating_sub(write.tombstones) / store_bytes.max(1)).min(75);
                 write.tombstones - self.delete <= self.entry.saturating_sub(self.delete) / 100 * percent
             }
         };
@@ -109,7 +110,7 @@ impl Admission {
 
     /// Returns a size of tombstones that is safe to overestimate.
     pub(crate) fn negligible(&self) -> u64 {
-        self.put.min(self.delete) / 2
+        self.put.min(self.delete) / 256
     }
 
     /// Returns whether a follower can store entries that its leader has admitted.
@@ -165,6 +166,6 @@ mod tests {
         let admits = |write| room(0).admit(write, &Budget::new(640, 160), 10_000);
         assert!(admits(footprint(0, 0, 0)) && !admits(footprint(1, 0, 0)));
         assert!(admits(footprint(0, 100, 100)) && !admits(footprint(0, 200, 200)));
-        assert!(admits(footprint(0, 700, 10_000)) && !admits(footprint(0, 701, 10_000)));
+        assert!(admits(footprint(0, 700, 11_000)) && !admits(footprint(0, 701, 11_000)));
     }
 }

@@ -1,5 +1,7 @@
 //! Defines how much of a volume must stay free.
 
+use crate::limits;
+
 /// The space that a member has promised. All amounts scale with the sizes of its segments.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
@@ -36,6 +38,17 @@ impl Budget {
     /// Returns the part of `free` that optional files may use, such as garbage and interrupted snapshots.
     pub fn spare(&self, free: u64) -> u64 {
         free.saturating_sub(self.reserve() + self.base)
+    }
+
+    /// Returns how much of some `spare` space each kind of optional data may take: a longer log, retired segments, and
+    /// the entries for inactive members and the archive.
+    pub(crate) fn share(spare: u64) -> u64 {
+        spare / limits::SILENT_SPACE_SHARE
+    }
+
+    /// Returns the larger share for the entries of members that are catching up.
+    pub(crate) fn share_for_catching_up(spare: u64) -> u64 {
+        spare / limits::FOLLOWING_SPACE_SHARE
     }
 
     /// Returns the free space that receiving a snapshot of `bytes` takes. Installing it frees the old store.

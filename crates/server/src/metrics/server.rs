@@ -63,7 +63,7 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
         ),
         (
             "cetera_server_disk_low",
-            "Whether writes that grow the store are rejected because the disk is nearly full. 1 if so, 0 otherwise.",
+            "Whether this member's disk has no room for writes that grow the store. 1 if so, 0 otherwise.",
             u64::from(metrics.disk_low.load(Ordering::Relaxed)),
         ),
         (

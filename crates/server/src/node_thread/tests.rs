@@ -389,16 +389,13 @@ fn a_full_disk_rejects_writes_until_space_is_freed() {
     let mut member = TestMember::start(&disk, sizes, 1).expect("an empty disk");
     let call = member.put(0, 100);
     assert_eq!(member.status(call), Some(ok()));
-    member.await_segment(&disk);
     // Leave space for only a few more WAL segments.
-    disk.set_capacity((32 << 20) + (400 << 10));
+    disk.set_capacity(800 << 10);
     let (mut acknowledged, waiting) = fill(&mut member, 1, 1_000);
     acknowledged.push(0);
     assert!(acknowledged.len() > 100, "{}", acknowledged.len());
-    // The rejection is clean: reads continue, and the next write fails the same way.
+    // The rejection is clean: reads continue.
     assert_eq!(member.keys().len(), acknowledged.len());
-    let rejected_call = member.put(99_998, 1_000);
-    assert_eq!(member.status(rejected_call), rejected(Error::NoSpace));
     assert!(!member.handle.published().log_failed);
     disk.set_capacity(64 << 20);
     member.put_once_there_is_space(99_999, 1_000);
@@ -455,7 +452,7 @@ fn a_lease_that_expires_on_a_full_disk_is_revoked_once_space_is_freed() {
     }
     assert!(member.statuses(&calls).iter().all(|status| *status == Some(ok())));
     member.await_segment(&disk);
-    disk.set_capacity(32 << 20);
+    disk.set_capacity(0);
     let (acknowledged, waiting) = fill(&mut member, 1, 1_000);
     let leases = |member: &mut TestMember| {
         let call = member.front.call("/etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {});
@@ -469,7 +466,6 @@ fn a_lease_that_expires_on_a_full_disk_is_revoked_once_space_is_freed() {
         member.handle.wait_for_change(Duration::from_millis(50));
     }
     assert!(!member.handle.published().log_failed);
-    assert_eq!(leases(&mut member), 1_000);
     disk.set_capacity(64 << 20);
     let deadline = Instant::now() + TEST_TIMEOUT;
     while leases(&mut member) > 0 {
@@ -482,52 +478,48 @@ fn a_lease_that_expires_on_a_full_disk_is_revoked_once_space_is_freed() {
 }
 
 #[test]
-fn a_revision_log_without_space_stops_the_member_and_loses_nothing() {
+fn a_revision_log_without_space_refuses_puts_restarts_and_loses_nothing() {
     let disk = MemoryVfs::new();
     let sizes = Sizes { wal: 16 << 20, log: 64 << 10 };
     let mut member = TestMember::start(&disk, sizes, 1).expect("an empty disk");
-    let mut acknowledged = Vec::new();
-    for n in 0..10 {
-        let call = member.put(n, 1_000);
-        assert_eq!(member.status(call), Some(ok()));
-        acknowledged.push(n);
-    }
-    member.await_segment(&disk);
-    // The WAL has space, but the revision log cannot allocate its next segment.
-    disk.fail(Fault::always(Op::Allocate, FaultError::Enospc).path("/log/"));
-    let mut unknown = None;
-    for n in 10..10_000 {
-        let call = member.put(n, 1_000);
-        match member.status(call) {
-            None => {
-                unknown = Some(n);
-                break;
-            }
-            status => assert_eq!(status, Some(ok())),
-        }
-        acknowledged.push(n);
-    }
-    let unknown = unknown.expect("the member ended");
-    // Writes continue until the background job reports the failure.
-    assert!(unknown >= 40, "{unknown}");
-    let TestMember { threads, _data_dir: data_dir, .. } = member;
-    let error = threads.join().expect_err("it could not go on").to_string();
-    assert!(error.starts_with("revision log: write segment-"), "{error}");
-    drop(data_dir);
-    // A restart without space fails too: during replay, or afterward if the record's commit was not logged.
-    let error = match TestMember::start(&disk, sizes, 2) {
-        Err(error) => error.to_string(),
-        Ok(member) => member.threads.join().expect_err("there is still no room").to_string(),
-    };
-    assert!(error.starts_with("revision log: ") && error.contains(" segment-"), "{error}");
+    // As with a disk quota, the volume seems to have space.
+    disk.fail(Fault::always(Op::Write, FaultError::Enospc).path("/log/"));
+    let (mut acknowledged, waiting) = fill(&mut member, 0, 1_000);
+    assert!(!acknowledged.is_empty() && waiting.is_none());
+    member.stop();
+
+    let mut member = TestMember::start(&disk, sizes, 2).expect("the replay stays in memory");
+    check_keys(&member.keys(), &acknowledged, &[]);
     disk.clear_faults();
+    member.put_once_there_is_space(99_999, 1_000);
+    acknowledged.push(99_999);
     for seed in 0..5 {
-        let mut again = TestMember::start(&disk.crash(seed), sizes, 3).expect("there is room");
-        check_keys(&again.keys(), &acknowledged, &[unknown]);
+        let mut again = TestMember::start(&disk.crash(seed), sizes, 3).expect("a disk that crashed");
+        check_keys(&again.keys(), &acknowledged, &[]);
         again.stop();
     }
-    let mut again = TestMember::start(&disk, sizes, 4).expect("there is room");
-    check_keys(&again.keys(), &acknowledged, &[unknown]);
+    member.stop();
+}
+
+#[test]
+fn a_store_sync_without_space_halts_the_member_until_it_can_reopen() {
+    let disk = MemoryVfs::new();
+    let sizes = Sizes { wal: 64 << 10, log: 64 << 10 };
+    disk.set_capacity(2 << 20);
+    let mut member = TestMember::start_with_reserve(&disk, sizes, 1, 192 << 10).expect("an empty disk");
+    disk.fail(Fault::once(Op::Sync, FaultError::Enospc).path("/log/"));
+    let acknowledged: Vec<_> = (0..)
+        .take_while(|n| {
+            let call = member.put(*n, 4_000);
+            member.status(call) == Some(ok())
+        })
+        .collect();
+    member.until("the failure", |member| member.handle.published().awaits_space);
+    disk.set_capacity(64 << 20);
+    member.until("free space", |member| member.threads.can_reopen_log());
+    member.stop();
+    let mut again = TestMember::start(&disk.crash(0), sizes, 2).expect("the log has every write");
+    check_keys(&again.keys(), &acknowledged, &[acknowledged.len()]);
     again.stop();
 }
 

@@ -12,7 +12,7 @@ const PUT_BYTES: u64 = 40;
 /// A tombstone without its key.
 const TOMBSTONE_BYTES: u64 = 24;
 /// The most keys that are measured per entry. The rest are assumed to be as long as those.
-const MEASURED_KEYS_MAX: u64 = 2 << 20;
+const MEASURED_KEYS_MAX: u64 = 1 << 20;
 /// The first field of both requests, and their other fields that matter here.
 const KEY: u32 = 1;
 const DELETE_RANGE_END: u32 = 2;

@@ -59,6 +59,8 @@ pub const REWRITE_MAX_INPUT_BYTES: u64 = 256 << 20;
 const ALLOWED_SHARE: (u64, u64) = (3, 2);
 /// The allowed ratio while the disk is nearly full, when copying is cheaper than rejecting writes.
 const SHORT_SHARE: (u64, u64) = (1, 1);
+/// Even a full disk does not justify copying more bytes than this to free one.
+const COPIED_PER_FREED_MAX: u64 = 256;
 /// Eliminating a file is worth a quarter of a segment.
 const FILE_WORTH_DIVISOR: u64 = 4;
 /// The file count may be this multiple of the number of full segments that the data would fill, plus [`SPARE_FILES`].
@@ -364,7 +366,9 @@ fn choose(sealed: &[Option<Size>], segment_bytes: u64, conditions: Conditions) -
             let files_left = live.div_ceil(segment_bytes - SEGMENT_HEADER);
             let gain = u128::from(garbage + files.saturating_sub(files_left) * worth);
             let cost = u128::from(live + worth);
-            if gain > 0 && best.as_ref().is_none_or(|(g, c, _)| gain * c > g * cost) {
+            if gain > u128::from(live / COPIED_PER_FREED_MAX)
+                && best.as_ref().is_none_or(|(g, c, _)| gain * c > g * cost)
+            {
                 best = Some((gain, cost, start..end));
             }
         }

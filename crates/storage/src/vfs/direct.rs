@@ -76,7 +76,7 @@ impl Direct {
                 // The file system requires a different alignment or does not support direct I/O.
                 Some(libc::EINVAL) => (self.handle, self.buffer) = (Handle::Closed, Vec::new()),
                 // Fall back to a buffered write, which reports a full disk before it accepts the data.
-                Some(libc::ENOSPC) => {}
+                Some(libc::ENOSPC | libc::EDQUOT) => {}
                 _ => return Err(error),
             }
             return Ok(false);

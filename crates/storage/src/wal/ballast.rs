@@ -28,10 +28,10 @@ pub fn fill(vfs: &dyn Vfs, dir: &Path, bytes: u64, seed: u64) -> io::Result<()> 
     Ok(())
 }
 
-/// Frees half of the ballast.
-pub fn halve(vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
+/// Shortens the ballast to at most `bytes`.
+pub fn shrink(vfs: &dyn Vfs, dir: &Path, bytes: u64) -> io::Result<()> {
     let file = vfs.open(&dir.join(NAME))?;
-    file.set_len(file.len()? / 2)?;
+    file.set_len(file.len()?.min(bytes))?;
     file.sync_data()
 }
 

@@ -29,11 +29,7 @@ impl Wal {
             spares = affordable.min(spares as u64) as usize;
         }
         spares = spares.max(MAX_SPARES);
-        while self.spares.len() > spares
-            && let Some(Spare { path, .. }) = self.spares.pop()
-        {
-            self.vfs.remove(&path).map_err(WalError::io("remove", &path))?;
-        }
+        self.trim_spares(spares)?;
         // The first batch of the next segment carries the last hard state, so it must be durable first.
         while let Some(oldest) = self.segments.front()
             && oldest.highest_index <= through
@@ -44,6 +40,16 @@ impl Wal {
             self.retire(oldest, reusable)?;
             self.segments.pop_front();
             self.reader.map().release(self.segments.front().map_or(u64::MAX, |next| next.sequence));
+        }
+        Ok(())
+    }
+
+    /// Removes all but `count` of the files that await reuse.
+    pub fn trim_spares(&mut self, count: usize) -> Result<(), WalError> {
+        while self.spares.len() > count
+            && let Some(Spare { path, .. }) = self.spares.pop()
+        {
+            self.vfs.remove(&path).map_err(WalError::io("remove", &path))?;
         }
         Ok(())
     }

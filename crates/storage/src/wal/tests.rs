@@ -359,31 +359,50 @@ fn a_rejected_batch_is_not_recovered() {
     assert!(matches!(wal.append(&batch([entry(3, 1, 700)])), Err(WalError::NoSpace)));
     let (_, recovered) = open(&vfs, 0).unwrap();
     assert_eq!((recovered.entries.len(), recovered.torn), (2, None));
-    // If the header cannot be erased, the log fails permanently.
+    // The same holds if even the erasure fails, as on a copy-on-write file system.
+    let (vfs, mut wal) = new_log();
+    fill(&mut wal, 1..=2);
     vfs.fail(Fault::always(Op::Write, FaultError::Enospc));
-    assert!(matches!(wal.append(&batch([entry(3, 1, 700)])), Err(WalError::Failed)));
+    assert!(matches!(wal.append(&batch([entry(3, 1, 700)])), Err(WalError::NoSpace)));
     vfs.clear_faults();
-    assert!(matches!(wal.append(&batch([entry(3, 1, 700)])), Err(WalError::Failed)));
+    assert_eq!(open(&vfs.crash(1), 0).unwrap().1.entries.len(), 2);
+    fill(&mut wal, 3..=4);
+    assert_eq!(open(&vfs, 0).unwrap().1.entries.len(), 4);
+}
+
+#[test]
+fn failed_writes_free_the_ballast_but_leave_half_for_a_restart() {
+    let (vfs, mut wal) = new_log();
+    let path = wal.dir.join(ballast::NAME);
+    let held = || vfs.open(&path).unwrap().len().unwrap();
+    ballast::fill(&vfs, &wal.dir, 2_048, 1).unwrap();
+    vfs.fail(Fault::once(Op::Write, FaultError::Enospc));
+    fill(&mut wal, 1..=1);
+    assert_eq!(held(), 2_048 - 64);
+    vfs.fail(Fault::always(Op::Write, FaultError::Enospc));
+    wal.append(&batch([entry(2, 1, 700)])).unwrap_err();
+    assert_eq!(held(), 1_024);
+    vfs.clear_faults();
+    vfs.fail(Fault::once(Op::Write, FaultError::Enospc));
+    assert_eq!((open(&vfs, 0).unwrap().1.entries.len(), held()), (1, 1_024 - 64));
 }
 
 #[test]
 fn a_log_that_failed_on_a_full_disk_notices_free_space_and_reopens() {
-    for op in [Op::Write, Op::Sync] {
-        let (vfs, mut wal) = new_log();
-        fill(&mut wal, 1..=2);
-        vfs.hide_capacity();
-        vfs.fail(Fault::always(op, FaultError::Enospc));
-        wal.append_synced(&batch([entry(3, 1, 700)])).unwrap_err();
-        assert!(wal.has_failed_for_space() && !wal.probe_space(), "{op:?}");
-        vfs.clear_faults();
-        assert!(wal.probe_space(), "{op:?}");
-        drop(wal);
-        let (mut wal, recovered) = open(&vfs, 0).unwrap();
-        assert_eq!(indexes(&recovered)[..2], [(1, 1), (2, 1)]);
-        vfs.fail(Fault::always(op, FaultError::Eio));
-        wal.append_synced(&batch([entry(3, 2, 700)])).unwrap_err();
-        assert!(!wal.has_failed_for_space(), "{op:?}");
-    }
+    let (vfs, mut wal) = new_log();
+    fill(&mut wal, 1..=2);
+    vfs.hide_capacity();
+    vfs.fail(Fault::always(Op::Sync, FaultError::Enospc));
+    wal.append_synced(&batch([entry(3, 1, 700)])).unwrap_err();
+    assert!(wal.has_failed_for_space() && !wal.probe_space());
+    vfs.clear_faults();
+    assert!(wal.probe_space());
+    drop(wal);
+    let (mut wal, recovered) = open(&vfs, 0).unwrap();
+    assert_eq!(indexes(&recovered)[..2], [(1, 1), (2, 1)]);
+    vfs.fail(Fault::always(Op::Sync, FaultError::Eio));
+    wal.append_synced(&batch([entry(3, 2, 700)])).unwrap_err();
+    assert!(!wal.has_failed_for_space());
 }
 
 #[test]

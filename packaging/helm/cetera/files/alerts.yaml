@@ -66,7 +66,7 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            Member {{ $labels.instance }} of {{ $labels.job }} has a nearly full disk, and rejects writes that add data.
+            Member {{ $labels.instance }} of {{ $labels.job }} has no disk space for writes that add data.
           runbook_url: docs/operations/alerts.md#ceteradisklow
       - alert: CeteraQuotaNearlyUsed
         expr: etcd_mvcc_db_total_size_in_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8
@@ -273,7 +273,7 @@ groups:
             and on (job, instance) ALERTS{alertname="CeteraAlarm"})
           unless (cetera_condition{code=~"corrupt|disputed"}
             and on (job, instance) ALERTS{alertname="CeteraAlarm",alarm_type="CORRUPT"})
-          unless (cetera_condition{code=~"disk_full|disk_full_alone|log_full"}
+          unless (cetera_condition{code=~"disk_full|disk_full_alone|disk_behind|snapshot_space|log_full"}
             and on (job, instance) ALERTS{alertname="CeteraDiskLow"})
           unless (cetera_condition{code=~"fenced|fenced_migrating|disputed"}
             and on (job, instance) ALERTS{alertname=~"CeteraStateWrong|CeteraMigrationMismatch"})

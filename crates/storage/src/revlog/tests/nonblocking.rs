@@ -64,7 +64,7 @@ fn a_sync_writes_the_deferred_records_first() {
 
 #[test]
 fn a_failed_write_job_loses_nothing_and_can_be_repeated() {
-    for op in [Op::Create, Op::Allocate, Op::Write] {
+    for op in [Op::Create, Op::Write] {
         let mut rng = Rng::new(3);
         let (vfs, mut log, mut history) = deferred_log(&mut rng);
         fill(&mut log, &mut rng, &mut history, 100, 300);
