@@ -5,6 +5,8 @@ use std::fmt;
 use cetera_server::embedded::Failure;
 
 /// The reason that a member did not start, or can no longer accept writes.
+///
+/// The message includes the underlying cause, so [`source`](std::error::Error::source) returns `None`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Error {

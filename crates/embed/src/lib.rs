@@ -29,7 +29,9 @@
 //!
 //! Its only signal handler is for SIGBUS, so that an unreadable page of a memory-mapped data file does not kill the
 //! process. The handler passes every other SIGBUS to the previous one. If the program has its own handler, install that
-//! before starting a member.
+//! before starting a member. Its sockets never raise SIGPIPE.
+//!
+//! Each of its listeners can use at least half of the file descriptors that the rest of the process leaves free.
 //!
 //! All members in a process share their metrics' counters and histograms. This crate does not support Windows.
 

@@ -1,5 +1,6 @@
 //! Keeps the keys under a prefix in memory, using one watch for any number of readers.
 
+use crate::client::Shutdown;
 use crate::reads::list_watch::{Change, list};
 use crate::stream::{Source, SourceStream, awaited};
 use crate::watch::Progress;
@@ -214,7 +215,13 @@ impl Cache {
     /// If `revision` is 0 or older than the retained history, the stream starts with all keys.
     pub fn watch_from(&self, prefix: impl IntoBytes, revision: i64) -> CacheWatch {
         let (state, reloads) = (self.state.subscribe(), self.state.borrow().reloads);
-        let subscriber = Subscriber { state, prefix: prefix.into_bytes(), next: revision, reloads };
+        let subscriber = Subscriber {
+            state,
+            prefix: prefix.into_bytes(),
+            next: revision,
+            reloads,
+            shutdown: self.client.shutdown(),
+        };
         CacheWatch { source: SourceStream::Idle(subscriber), changes: Vec::new().into_iter() }
     }
 }
@@ -373,6 +380,7 @@ struct Subscriber {
     next: i64,
     /// The load of the cache that `next` refers to.
     reloads: u64,
+    shutdown: Shutdown,
 }
 
 impl Source for Subscriber {
@@ -385,7 +393,7 @@ impl Source for Subscriber {
             if !changes.is_empty() {
                 return Ok(Some(changes));
             }
-            if self.state.changed().await.is_err() {
+            if self.shutdown.clone().or(self.state.changed()).await?.is_err() {
                 return Ok(None);
             }
         }
@@ -394,7 +402,7 @@ impl Source for Subscriber {
 
 impl Subscriber {
     fn changes(&mut self) -> Vec<Change> {
-        let Subscriber { state, prefix, next, reloads } = self;
+        let Subscriber { state, prefix, next, reloads, .. } = self;
         let state = state.borrow_and_update();
         let from = if std::mem::replace(reloads, state.reloads) == state.reloads { *next } else { 0 };
         *next = from.max(state.revision + 1);

@@ -5,6 +5,7 @@
 
 mod builder;
 mod call;
+mod embedded;
 mod endpoints;
 mod failover;
 mod lease_stream;
@@ -18,6 +19,9 @@ use std::time::Duration;
 
 pub use builder::ClientBuilder;
 pub use call::RetryPolicy;
+pub use embedded::EmbeddedEndpoint;
+use embedded::LocalSocket;
+pub(crate) use embedded::Shutdown;
 use endpoints::SyncTask;
 use lease_stream::Keeper;
 pub use lease_stream::{LeaseLost, Renewal};
@@ -69,6 +73,7 @@ pub(crate) struct Core {
     pub(crate) watches: Hubs,
     pub(crate) leases: Keeper,
     pub(crate) sync_task: SyncTask,
+    local_socket: Option<Arc<LocalSocket>>,
     /// The core of [`Client::standby`], while it is in use.
     standby: Mutex<Weak<Core>>,
     /// The core of [`Client::independent`].
@@ -78,7 +83,8 @@ pub(crate) struct Core {
 impl Core {
     fn new(config: Arc<Config>, balancer: Arc<Balancer>, tokens: Arc<Tokens>) -> Arc<Core> {
         let (watches, leases, sync_task, standby, independent) = Default::default();
-        Arc::new(Core { config, balancer, tokens, watches, leases, sync_task, standby, independent })
+        let local_socket = LocalSocket::of(&balancer);
+        Arc::new(Core { config, balancer, tokens, watches, leases, sync_task, local_socket, standby, independent })
     }
 }
 

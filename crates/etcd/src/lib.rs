@@ -171,3 +171,7 @@ pub(crate) use status::Status;
 pub use tls::Tls;
 pub use users::{Access, Auth, AuthStatus, Permission};
 pub use watch::{Event, Watch, Watcher};
+
+// For `cetera-embed`.
+#[doc(hidden)]
+pub use {client::EmbeddedEndpoint, release::finish_releases};

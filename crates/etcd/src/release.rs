@@ -2,7 +2,8 @@
 //!
 //! A destructor cannot await, so it spawns a task, which is dropped when `main` returns. Each such request is therefore
 //! also recorded in a process-wide table. If its task is dropped, the request moves to the lease thread and to new
-//! connections. An exit handler moves the remaining requests too, and waits briefly for all of them.
+//! connections. An exit handler moves the remaining requests too, and waits briefly for all of them. An embedded
+//! member does the same for its own clients before it stops.
 //!
 //! Only dropped guards are released: the owner of a live guard may still be running during the exit handler.
 
@@ -11,7 +12,7 @@ use std::ffi::c_int;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Duration;
-use std::{process, thread};
+use std::{mem, process, thread};
 
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -29,8 +30,8 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(380);
 /// The delay after a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The unfinished releases by ID. An entry is `None` once it has moved to the lease thread.
-static UNFINISHED: Mutex<BTreeMap<u64, Option<Release>>> = Mutex::new(BTreeMap::new());
+/// The unfinished releases by ID.
+static UNFINISHED: Mutex<BTreeMap<u64, Entry>> = Mutex::new(BTreeMap::new());
 static FINISHED: Condvar = Condvar::new();
 /// The process that installed the exit handler. A forked child inherits the handler, but not the threads.
 static PROCESS_ID: OnceLock<u32> = OnceLock::new();
@@ -55,6 +56,27 @@ static IS_HANDLER_DISABLED: AtomicBool = AtomicBool::new(false);
 /// renews their leases. To run as a daemon, fork before creating a client.
 pub fn disable_exit_handler() {
     IS_HANDLER_DISABLED.store(true, Ordering::Relaxed);
+}
+
+/// Blocks until the releases of the clients that have a matching endpoint have finished. Only `cetera-embed` uses this.
+///
+/// Their tasks get `grace`. Their runtime may be blocked or idle, so the lease thread then tries for two more seconds.
+pub fn finish_releases(matches: impl Fn(&str) -> bool, grace: Duration) {
+    let is_due = |entry: &Entry| !entry.is_deferred && entry.release.client.endpoints().iter().any(|url| matches(url));
+    let wait = |time| drop(FINISHED.wait_timeout_while(lock(&UNFINISHED), time, |all| all.values().any(is_due)));
+    wait(grace);
+    let late: Vec<u64> = lock(&UNFINISHED).iter().filter(|(_, entry)| is_due(entry)).map(|(id, _)| *id).collect();
+    late.into_iter().for_each(move_to_background);
+    wait(EXIT_TIMEOUT);
+}
+
+/// An unfinished release.
+struct Entry {
+    release: Release,
+    /// Whether it must wait for the exit, because the work that its guard protected may still be running.
+    is_deferred: bool,
+    /// Whether it has moved to the lease thread.
+    has_moved: bool,
 }
 
 /// A request that is harmless if it is repeated or delayed.
@@ -94,6 +116,8 @@ impl Release {
         // A runtime that is shutting down drops its tasks' guards before it waits for the blocking work they protect.
         if task.is_finished() && lock(&UNFINISHED).contains_key(&fallback.0) {
             fallback.defer_to_exit(ttl);
+        } else if let Some(entry) = lock(&UNFINISHED).get_mut(&fallback.0) {
+            entry.is_deferred = false;
         }
     }
 
@@ -115,7 +139,7 @@ impl Release {
             });
         }
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        lock(&UNFINISHED).insert(id, Some(self));
+        lock(&UNFINISHED).insert(id, Entry { release: self, is_deferred: true, has_moved: false });
         Fallback(id)
     }
 
@@ -166,7 +190,8 @@ fn finish(id: u64) {
 }
 
 fn move_to_background(id: u64) {
-    let Some(release) = lock(&UNFINISHED).get_mut(&id).and_then(Option::take) else { return };
+    let take = |entry: &mut Entry| (!mem::replace(&mut entry.has_moved, true)).then(|| entry.release.clone());
+    let Some(release) = lock(&UNFINISHED).get_mut(&id).and_then(take) else { return };
     let release = Release { client: release.client.standby(), ..release };
     spawn_independent(async move {
         // etcd takes seconds to fail a request that it forwarded to a stalled leader, so do not wait for that.

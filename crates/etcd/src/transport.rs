@@ -10,4 +10,7 @@ pub(crate) mod parts;
 mod preface;
 #[cfg(not(no_tls))]
 mod sniff;
+// Windows has no SIGPIPE, and on Apple's systems Tokio sets `SO_NOSIGPIPE`.
+#[cfg(all(unix, not(target_vendor = "apple")))]
+mod socket;
 pub(crate) mod stream;

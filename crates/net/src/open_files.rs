@@ -1,7 +1,7 @@
 //! Manages the open-file limit. Each revision log segment and each connection holds a descriptor.
 
 use std::fs::File;
-use std::os::fd::AsRawFd as _;
+use std::os::fd::{AsRawFd as _, RawFd};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -42,6 +42,16 @@ pub fn for_peers() -> u64 {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let clients = for_clients();
     clients + limit.saturating_sub(clients) / 2
+}
+
+/// Returns whether a listener that has `open` connections may keep a new one. `bound` comes from [`for_clients`] or
+/// [`for_peers`].
+///
+/// The OS assigns the lowest free descriptor, so its number shows how many are in use. They may belong to the store or
+/// to a program that embeds the member, so a listener can always use half of those that the rest of the process leaves.
+pub fn admits(descriptor: RawFd, bound: u64, open: usize) -> bool {
+    let free = || getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).saturating_sub(descriptor as u64);
+    (descriptor as u64) < bound || (open as u64) < free()
 }
 
 #[cfg(test)]

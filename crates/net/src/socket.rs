@@ -1,8 +1,13 @@
 //! Provides sockets for etcd's URL schemes: TCP for `http` and `https`, Unix sockets for `unix` and `unixs`.
+//!
+//! No write raises SIGPIPE, which a program that embeds a member may not ignore. The standard library and Tokio ensure
+//! that for plain writes, but their vectored writes use `writev`, so never call those on a socket.
+
+mod closing;
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::os::unix::fs::FileTypeExt as _;
 use std::os::unix::net as unix;
 use std::path::{Path, PathBuf};
@@ -12,11 +17,27 @@ use std::time::Duration;
 
 use cetera_formats::Url;
 use cetera_tls::TlsStream;
-use rustix::net::{RecvFlags, recv};
+use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags, recv, sendmsg};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
+pub use self::closing::{Accepted, PortGuard};
 use crate::bind::{self, Options};
+
+/// The most bytes that [`Either`] copies for one vectored write. It covers the send buffer of rustls.
+const GATHER_BYTES_MAX: usize = 96 << 10;
+
+/// Performs a vectored write that cannot raise SIGPIPE.
+pub fn send_vectored(socket: &impl AsFd, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
+    /// `sendmsg` rejects more slices than this.
+    const IOV_MAX: usize = 1_024;
+    // On Apple's systems, every socket has `SO_NOSIGPIPE` instead.
+    #[cfg(target_vendor = "apple")]
+    let flags = SendFlags::empty();
+    #[cfg(not(target_vendor = "apple"))]
+    let flags = SendFlags::NOSIGNAL;
+    Ok(sendmsg(socket, &slices[..slices.len().min(IOV_MAX)], &mut SendAncillaryBuffer::default(), flags)?)
+}
 
 /// Orders addresses for dialing. IPv4 comes first, because more members listen on it.
 pub fn in_order(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
@@ -212,12 +233,21 @@ impl<A: AsyncWrite + Unpin, B: AsyncWrite + Unpin> AsyncWrite for Either<A, B> {
         each!(self, inner => inner.poll_write(cx, bytes))
     }
 
+    /// Gathers the slices into one plain write, because the inner type may be a socket.
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        each!(self, inner => inner.poll_write_vectored(cx, slices))
+        let len = slices.iter().map(|slice| slice.len()).sum::<usize>().min(GATHER_BYTES_MAX);
+        if let Some(first) = slices.first().filter(|first| first.len() >= len) {
+            return self.poll_write(cx, first);
+        }
+        let mut gathered = Vec::with_capacity(len);
+        for slice in slices {
+            gathered.extend_from_slice(&slice[..slice.len().min(len - gathered.len())]);
+        }
+        self.poll_write(cx, &gathered)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -290,5 +320,37 @@ impl Write for Loose {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+
+    async fn write_in_slices(mut socket: impl AsyncWrite + Unpin, bytes: &[u8], slice_bytes: usize) {
+        let mut slices: Vec<_> = bytes.chunks(slice_bytes).flat_map(|it| [&[], it]).map(io::IoSlice::new).collect();
+        let mut rest = &mut slices[..];
+        while !rest.is_empty() {
+            let written = socket.write_vectored(rest).await.unwrap();
+            assert_ne!(written, 0);
+            io::IoSlice::advance_slices(&mut rest, written);
+        }
+    }
+
+    #[tokio::test]
+    async fn vectored_writes_deliver_every_byte_in_order() {
+        let bytes: Vec<u8> = (0..250_000_u32).flat_map(u32::to_le_bytes).collect();
+        for slice_bytes in [100, GATHER_BYTES_MAX - 1, 3 * GATHER_BYTES_MAX] {
+            let ((near, mut far), mut received) = (UnixStream::pair().unwrap(), Vec::new());
+            let writing = async {
+                let mut socket = Socket::Right(near);
+                write_in_slices(&mut socket, &bytes, slice_bytes).await;
+                write_in_slices(Accepted::new(socket), &bytes, slice_bytes).await;
+            };
+            tokio::join!(writing, far.read_to_end(&mut received)).1.unwrap();
+            assert!(received == bytes.repeat(2), "{slice_bytes}");
+        }
     }
 }

@@ -77,8 +77,7 @@ pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
             continue;
         }
         match listener.accept().await {
-            // The OS assigns the lowest free descriptor, so its number shows how many are in use.
-            Ok(stream) if stream.as_raw_fd() as u64 >= most_files => {
+            Ok(stream) if !open_files::admits(stream.as_raw_fd(), most_files, net.connections.get()) => {
                 log::warning!("rejected a peer connection: too many open files", "open-files" = stream.as_raw_fd());
                 drop(stream);
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -134,7 +133,8 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, ip:
         async move { Ok::<_, Infallible>(respond(request, ip, net, &upgrade, hang_up).await) }
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
+    // A vectored write to a `TcpStream` can raise SIGPIPE.
+    builder.writev(false).timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
     // Errors need no handling: hyper has responded to a malformed request, or the connection is gone.
     let served = async { builder.serve_connection(TokioIo::new(stream), service).with_upgrades().await.is_ok() };
     let hung_up = async {

@@ -9,13 +9,14 @@
 //! - Frames are compressed just before they are written, so queued ones are valid on any connection.
 
 use std::collections::VecDeque;
-use std::io::{IoSlice, Write as _};
+use std::io::IoSlice;
 use std::net::TcpStream;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 
 use bytes::Bytes;
+use cetera_net::socket::send_vectored;
 use cetera_storage::compression::Compression;
 
 use super::compression::Sender;
@@ -73,7 +74,7 @@ impl Queue {
     /// Writes frames directly if the queue is empty, and queues whatever remains.
     pub(super) fn write(&self, parcel: Parcel) {
         let mut state = self.lock();
-        let (0, Some(socket)) = (state.bytes, &mut state.socket) else { return state.push(parcel) };
+        let (0, Some(socket)) = (state.bytes, &state.socket) else { return state.push(parcel) };
         let (mut pieces, mut bytes) = (VecDeque::from(parcel.pieces), parcel.bytes);
         let mut is_compressed = false;
         if parcel.entry_bytes > 0
@@ -90,7 +91,7 @@ impl Queue {
             *slice = IoSlice::new(piece);
         }
         // On error, the bytes are queued and the writer runs into the error itself.
-        let written = socket.write_vectored(&slices[..pieces.len().min(SLICES_MAX)]).unwrap_or(0);
+        let written = send_vectored(socket, &slices[..pieces.len().min(SLICES_MAX)]).unwrap_or(0);
         self.counters.sent_bytes.fetch_add(written as u64, Ordering::Relaxed);
         if written < bytes {
             if written > 0 || is_compressed {

@@ -75,6 +75,8 @@ pub enum Report {
     Failed(Failure),
     /// The member has released its ports and its data directory. This is the last report.
     Stopped,
+    /// The member was told to stop. It keeps serving until the receiver of this report returns.
+    Stopping { is_graceful: bool },
 }
 
 #[derive(Debug)]
@@ -223,6 +225,9 @@ impl Runner {
                 report(Report::Failed(cause.into()));
             },
         );
+        if let Ok(Some(how)) = served {
+            report(Report::Stopping { is_graceful: how == STOP_GRACEFULLY });
+        }
         let mut grace = Duration::ZERO;
         if served == Ok(Some(STOP_GRACEFULLY)) {
             member.hand_over();

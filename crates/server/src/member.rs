@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use cetera_config::Config;
 use cetera_log as log;
+use cetera_net::socket::PortGuard;
 use cetera_net::supervisor::Supervisor;
 use cetera_node::Published;
 use cetera_node::auto::Phase;
@@ -71,6 +72,7 @@ pub struct Member {
     config: Config,
     running: Running,
     peers: Option<Peers>,
+    peer_ports: Vec<PortGuard>,
     peers_handle: PeersHandle,
     frontends: Option<Frontends>,
     /// Client listeners. Connections wait in their backlogs until the member is ready.
@@ -117,7 +119,7 @@ impl Member {
         let root_password = RootPassword::read(&config)?;
         let client_tls = parts::client_tls(&config)?;
         let listeners = parts::bind(&config, client_tls.as_ref())?;
-        let peer_listeners = parts::bind_peers(&config)?;
+        let (peer_listeners, peer_ports) = parts::bind_peers(&config)?;
         let (tls, claim) = peer_tls::load(&config.peer_tls)?;
         let audit = parts::open_audit_log(&config)?;
         let handle = PeersHandle::default();
@@ -162,6 +164,7 @@ impl Member {
             config,
             running,
             peers: None,
+            peer_ports,
             peers_handle: handle,
             frontends: None,
             clients,
@@ -469,6 +472,7 @@ impl Member {
         if let Some(peers) = self.peers.take() {
             peers.stop();
         }
+        self.peer_ports.clear();
         result
     }
 }

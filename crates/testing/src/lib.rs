@@ -27,7 +27,8 @@
 //! [`Server::endpoint`].
 //!
 //! The methods block for a few milliseconds. They can be called from synchronous tests and from any async runtime. The
-//! server does not install signal handlers, change resource limits or exit the process.
+//! server does not install signal handlers, change resource limits or exit the process, and its sockets never raise
+//! SIGPIPE.
 //!
 //! # Logging
 //!
@@ -42,6 +43,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod error;
 mod example;
 mod files;
 mod log;
@@ -54,6 +56,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cetera_server::embedded::Embedded;
+pub use error::Error;
 pub use options::Options;
 
 use options::Place;
@@ -136,15 +139,3 @@ impl fmt::Debug for Server {
         f.debug_struct("Server").field("endpoint", &self.endpoint).finish_non_exhaustive()
     }
 }
-
-/// An error from starting a server. Its message is a single line.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Error(String);
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Error {}

@@ -76,13 +76,17 @@ impl Options {
     /// set the server's directories or URLs are also rejected.
     pub fn start(self) -> Result<Server, Error> {
         if let Some((name, _)) = self.flags.iter().find(|(name, _)| OWN_FLAGS.contains(&name.as_str())) {
-            return Err(Error(format!("--{name} cannot be set: use Options::directory and Options::port instead")));
+            return Err(Error::new(format!(
+                "--{name} cannot be set: use Options::directory and Options::port instead"
+            )));
         }
-        let port = Port::take(self.port).map_err(|error| Error(format!("127.0.0.1:{}: {error}", self.port)))?;
+        let port = Port::take(self.port).map_err(|error| Error::io(&format!("127.0.0.1:{}", self.port), error))?;
         let (vfs, directory): (Arc<dyn Vfs>, PathBuf) = match self.directory {
             None => (Arc::<Memory>::default(), MEMORY_DIRECTORY.into()),
             // The working directory may change before a restart.
-            Some(directory) => (Arc::new(Files), std::path::absolute(directory).map_err(|e| Error(e.to_string()))?),
+            Some(directory) => {
+                (Arc::new(Files), std::path::absolute(directory).map_err(|e| Error::io("invalid directory", e))?)
+            }
         };
         let machine = Machine {
             vfs,
@@ -117,15 +121,17 @@ impl Place {
             flags.push(format!("--{name}={scheme}://{endpoint}").into());
         }
         flags.push(format!("--initial-advertise-peer-urls=http://{endpoint}").into());
-        let mut config = embedded::read_config(&flags).map_err(Error)?;
+        let mut config = embedded::read_config(&flags).map_err(Error::new)?;
         config.data_dir.clone_from(&self.directory);
         let (sender, first_report) = mpsc::sync_channel(1);
         let setup = Setup { config, machine: Some(self.machine.clone()), has_local_socket: false };
-        let member = Embedded::spawn(setup, move |report| drop(sender.try_send(report))).map_err(Error)?;
+        let member = Embedded::spawn(setup, move |report| drop(sender.try_send(report))).map_err(Error::new)?;
         match first_report.recv() {
             Ok(Report::Ready(_)) => Ok(member),
-            Ok(Report::Failed(failure)) => Err(Error(failure.to_string())),
-            Ok(Report::Stopped) | Err(_) => Err(Error("the server exited during startup".to_owned())),
+            Ok(Report::Failed(failure)) => Err(Error::new(failure)),
+            Ok(Report::Stopping { .. } | Report::Stopped) | Err(_) => {
+                Err(Error::new("the server exited during startup"))
+            }
         }
     }
 }

@@ -7,6 +7,7 @@ pub mod cluster;
 pub mod etcd;
 pub mod grpc;
 pub mod heap;
+pub mod host;
 pub mod process;
 pub mod s3;
 pub mod seaweedfs;

@@ -30,7 +30,10 @@ impl Runtime {
         let mut builder = Builder::new_current_thread();
         let runtime = builder.enable_all().max_blocking_threads(BLOCKING_THREADS).thread_name("backup-file").build()?;
         let (handle, (running, stop)) = (runtime.handle().clone(), abortable(pending::<()>()));
-        std::thread::Builder::new().name("backup-io".to_owned()).spawn(move || runtime.block_on(running))?;
+        std::thread::Builder::new().name("backup-io".to_owned()).spawn(move || {
+            block_sigpipe();
+            runtime.block_on(running)
+        })?;
         Ok(Self { handle, stop })
     }
 
@@ -60,6 +63,19 @@ impl Runtime {
     }
 }
 
+/// Blocks SIGPIPE on this thread only. `reqwest` writes to its sockets with `writev`, and a program that embeds the
+/// member may not ignore the signal.
+#[allow(unsafe_code)]
+fn block_sigpipe() {
+    // SAFETY: the calls access only `set`, which is initialized before it is read.
+    unsafe {
+        let mut set = std::mem::zeroed();
+        libc::sigemptyset(&raw mut set);
+        libc::sigaddset(&raw mut set, libc::SIGPIPE);
+        libc::pthread_sigmask(libc::SIG_BLOCK, &raw const set, std::ptr::null_mut());
+    }
+}
+
 impl Drop for Runtime {
     fn drop(&mut self) {
         self.stop.abort();
@@ -78,5 +94,22 @@ impl<T> Task<T> {
 impl<T> Drop for Task<T> {
     fn drop(&mut self) {
         self.task.abort();
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sigpipe_is_blocked_only_where_requests_run() {
+        let is_blocked = || {
+            let status = std::fs::read_to_string("/proc/thread-self/status").unwrap();
+            let mask = status.lines().find_map(|line| line.strip_prefix("SigBlk:")).unwrap();
+            u64::from_str_radix(mask.trim(), 16).unwrap() & (1 << (libc::SIGPIPE - 1)) != 0
+        };
+        let before = is_blocked();
+        assert!(Runtime::start().unwrap().run(crate::store::TIMEOUT, async move { Ok(is_blocked()) }).unwrap());
+        assert_eq!(is_blocked(), before);
     }
 }

@@ -9,12 +9,12 @@ use tempfile::{TempDir, tempdir};
 use crate::{despite_elections, get, put, retry, soon, start};
 
 /// Returns the options of three members that have no client ports.
-fn three(dir: &TempDir, scheme: &str) -> [Options; 3] {
+pub(crate) fn three(dir: &TempDir, scheme: &str) -> [Options; 3] {
     let members = ["m1", "m2", "m3"].map(|name| format!("{name}={scheme}://{}", free_address())).join(",");
     ["m1", "m2", "m3"].map(|name| Options::new(dir.path().join(name)).cluster(name, &members))
 }
 
-async fn start_all([a, b, c]: &[Options; 3]) -> Vec<Member> {
+pub(crate) async fn start_all([a, b, c]: &[Options; 3]) -> Vec<Member> {
     <[Member; 3]>::from(tokio::join!(start(a), start(b), start(c))).into()
 }
 

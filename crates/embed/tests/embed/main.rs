@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used, reason = "only tests call these functions")]
 
 mod cluster;
+mod host;
 mod process;
+mod shutdown;
 mod single;
 
 use std::time::{Duration, Instant};

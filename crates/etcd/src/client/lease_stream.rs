@@ -149,7 +149,13 @@ impl Client {
         // Cannot fail: the receiver is still in scope.
         let _ = commands.send(keep);
         *keeper = Some(commands);
-        spawn_independent(KeepAliveTask::new(self, receiver).run());
+        let (mut task, shutdown) = (KeepAliveTask::new(self, receiver), self.shutdown());
+        spawn_independent(async move {
+            if shutdown.or(task.run()).await.is_err() {
+                // New leases are sent under this lock, so none is in transit afterward.
+                *lock(&task.keeper.0) = None;
+            }
+        });
     }
 
     /// Stops renewing a lease.
@@ -207,7 +213,7 @@ impl KeepAliveTask {
     }
 
     /// Runs until there are no leases left.
-    async fn run(mut self) {
+    async fn run(&mut self) {
         let mut backoff = MIN_BACKOFF;
         let mut choice = Choice::Any;
         let mut waits_for_renewal = true;
@@ -452,9 +458,12 @@ impl KeepAliveTask {
     }
 }
 
-/// Marks the remaining leases as lost if the task panics.
+/// Marks the remaining leases as lost if the task panics, or if an embedded member shuts down.
 impl Drop for KeepAliveTask {
     fn drop(&mut self) {
+        while let Ok(command) = self.commands.try_recv() {
+            self.handle_command(command);
+        }
         for registration in self.leases.values().flat_map(|lease| &lease.registration) {
             registration.mark_lost(LeaseLost::NotRenewed);
         }

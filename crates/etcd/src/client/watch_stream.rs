@@ -80,7 +80,14 @@ impl Client {
         let (commands, receiver) = unbounded_channel();
         // Cannot fail: the receiver is still in scope.
         let _ = commands.send(create);
-        tokio::spawn(Hub::new(self.for_shared_task(), receiver).run());
+        let (mut task, shutdown) = (Hub::new(self.for_shared_task(), receiver), self.shutdown());
+        tokio::spawn(async move {
+            if let Err(error) = shutdown.or(task.run()).await {
+                // New watches are sent under this lock, so none is in transit afterward.
+                *lock(&task.client.core.watches.0[usize::from(task.client.scope.require_leader)]) = None;
+                task.close(&error.into());
+            }
+        });
         hub.insert(commands).clone()
     }
 }
@@ -139,7 +146,7 @@ impl Hub {
     }
 
     /// Runs until there are no watches left.
-    async fn run(mut self) {
+    async fn run(&mut self) {
         let mut backoff = MIN_BACKOFF;
         let mut choice = Choice::Any;
         while self.has_watches() {
@@ -177,6 +184,17 @@ impl Hub {
         // With `require_leader`, the caller must see the "no leader" error.
         let must_report = self.client.scope.require_leader && status.message == "etcdserver: no leader";
         !must_report && self.client.should_reopen(status, &self.token, choice).await
+    }
+
+    /// Ends all watches, including those that this task has not received yet. Later ones start a new task.
+    fn close(&mut self, status: &Status) {
+        self.commands.close();
+        while let Ok(command) = self.commands.try_recv() {
+            if let Command::Create(queue) = command {
+                queue.end(Err(status.clone()));
+            }
+        }
+        self.end_all(status, |_| true);
     }
 
     fn end_all(&mut self, status: &Status, which: impl Fn(&Watched) -> bool) {
@@ -412,7 +430,7 @@ impl Hub {
 /// Fails the remaining watches when the runtime shuts down, so that their readers do not hang.
 impl Drop for Hub {
     fn drop(&mut self) {
-        self.end_all(&Status::broken("the runtime that drives this watch has shut down"), |_| true);
+        self.close(&Status::broken("the runtime that drives this watch has shut down"));
     }
 }
 

@@ -95,7 +95,7 @@ impl Observing {
         let found = match self.last {
             // Do not retry the first read, so that an unreachable cluster is reported.
             None => leader(&self.client, &self.prefix).await?,
-            Some(_) => retry(|| leader(&self.client, &self.prefix)).await?,
+            Some(_) => self.client.shutdown().or(retry(|| leader(&self.client, &self.prefix))).await??,
         };
         let from = found.revision() + 1;
         let Some(leader) = found.first().cloned() else {

@@ -21,8 +21,8 @@ const REQUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. Use a
 /// [`WorkQueue`](super::WorkQueue) if that matters. Interoperates with Go's `recipe.Queue`.
 ///
-/// The exception is an item that a canceled dequeue puts back while the process exits. That request may be repeated, so
-/// the item can be delivered twice.
+/// The exception is an item that a canceled dequeue puts back while the process exits or an embedded member stops. That
+/// request may be repeated, so the item can be delivered twice.
 ///
 /// A handle and its clones read ahead, so reuse them: the first dequeue makes the server sort the whole queue.
 ///
@@ -127,7 +127,7 @@ impl Items {
                     }
                 }
             }
-            next = retry(|| self.next()).await?;
+            next = self.client.shutdown().or(retry(|| self.next())).await??;
         }
     }
 
@@ -174,7 +174,7 @@ impl Drop for Taken {
         if let Some(item) = self.item.take() {
             let client = self.client.clone();
             let put = Txn::new().when(Compare::missing(&item.key)).then(Put::new(&item.key, &item.value));
-            // Repeating the put can deliver the item twice, so that happens only if an exit interrupts the task.
+            // Repeating the put can deliver the item twice, so that happens only if a shutdown interrupts the task.
             let at_exit =
                 Release { client: client.clone(), request: Request::Commit(put.clone()), ttl: REQUEUE_TIMEOUT };
             at_exit.spawn_with(&self.runtime, async move {

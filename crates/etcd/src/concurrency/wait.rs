@@ -23,7 +23,7 @@ pub(super) async fn back_off(error: Error) -> Result<(), Error> {
 
 /// Runs a read, retrying transient errors.
 pub(super) async fn read(client: &Client, get: &Get) -> Result<GetResponse, Error> {
-    retry(|| client.execute(get.clone())).await
+    client.shutdown().or(retry(|| client.execute(get.clone()))).await?
 }
 
 /// Repeats `attempt` after the errors that [`back_off`] accepts.

@@ -36,7 +36,8 @@ impl Service {
     /// # }
     /// ```
     ///
-    /// Addresses without a scheme use `http://`.
+    /// Addresses without a scheme use `http://`. `tonic` opens the channel's sockets. Unlike the client's, they rely on
+    /// SIGPIPE being ignored, which is Rust's default.
     pub fn channel(&self) -> Channel {
         self.channel_with(|instance| {
             let address = &instance.address;

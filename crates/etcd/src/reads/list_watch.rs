@@ -203,7 +203,7 @@ async fn in_pages(client: &Client, prefix: &Bytes) -> Result<GetResponse, Error>
 /// Lists the keys again, retrying transient errors indefinitely as an established watch does.
 async fn list_again(client: Client, prefix: Bytes) -> Result<(GetResponse, Watcher), Error> {
     loop {
-        match list(&client, &prefix).await {
+        match client.shutdown().or(list(&client, &prefix)).await? {
             Err(error) if error.is_transient() => debug!(%error, "failed to reload the keys; retrying"),
             listed => return listed,
         }

@@ -123,11 +123,15 @@ async fn open(endpoint: &Endpoint) -> Result<Box<dyn Socket>, Failure> {
         #[cfg(unix)]
         Address::Unix(path) => {
             let socket = tokio::net::UnixStream::connect(super::endpoint::socket_path(path)).await;
+            #[cfg(not(target_vendor = "apple"))]
+            let socket = socket.map(super::socket::NoSigpipe);
             Ok(Box::new(socket.map_err(Failure::transient)?))
         }
         Address::Tcp { host, port } => {
             let socket = connect(host, *port).await.map_err(Failure::transient)?;
             socket.set_nodelay(true).map_err(Failure::transient)?;
+            #[cfg(all(unix, not(target_vendor = "apple")))]
+            let socket = super::socket::NoSigpipe(socket);
             Ok(Box::new(socket))
         }
     }

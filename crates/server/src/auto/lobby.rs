@@ -96,7 +96,7 @@ impl Drop for Lobby {
 }
 
 async fn accept(bound: Bound, overview: Arc<Overview>, audience: Audience) {
-    let Bound { listener, serving, tls, accepts_plaintext } = bound;
+    let Bound { listener, serving, tls, accepts_plaintext, .. } = bound;
     let listener = match listener.serve() {
         Ok(listener) => listener,
         Err(error) => return log::error!("cannot serve a listener", "error" = log::Shown(error)),

@@ -6,11 +6,11 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
-use cetera_net::socket::{Either, Stream};
+use cetera_net::socket::Either;
 use futures_util::task::AtomicWaker;
-use socket2::SockRef;
+
+use super::listen::Stream;
 
 /// A response extension. Once triggered, the transport drops the response and resets its stream or connection.
 #[derive(Clone, Default)]
@@ -36,12 +36,8 @@ impl Abort {
 /// Closes a connection with a TCP reset. This discards unsent data, and tells an HTTP/1.0 client, which would take an
 /// orderly close for the end of the body, that the response is incomplete.
 pub(super) fn reset(stream: Stream) {
-    let socket = match &stream {
-        Either::Left(socket) => socket,
-        Either::Right(tls) => tls.get_ref().0,
-    };
-    if let Either::Left(tcp) = socket {
-        // This fails only if the connection is already closed.
-        let _ = SockRef::from(tcp).set_linger(Some(Duration::ZERO));
+    match stream {
+        Either::Left(mut socket) => socket.reset_on_drop(),
+        Either::Right(mut tls) => tls.get_mut().0.reset_on_drop(),
     }
 }

@@ -11,12 +11,12 @@ use std::time::Duration;
 use cetera_config::Url;
 use cetera_log as log;
 use cetera_net::open_files;
-use cetera_net::socket::{Either, Listener, Loose, Stream};
+use cetera_net::socket::{Accepted, Either, Listener, Loose, PortGuard};
 use cetera_net::timeout::within;
 use cetera_services::budget::Budget;
 use cetera_services::transport::PeerIdentity;
 use cetera_services::usage::LimitKind;
-use cetera_tls::{Acceptor, Tls};
+use cetera_tls::{Acceptor, Tls, TlsStream};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
@@ -33,17 +33,22 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The first byte of a TLS handshake. No HTTP request starts with it.
 pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
+/// A client's connection, with or without TLS.
+pub(super) type Stream = Either<Accepted, Box<TlsStream<Accepted>>>;
+
 pub struct Bound {
     pub(crate) listener: Listener,
     pub(crate) serving: Serving,
     pub(crate) tls: Option<Tls>,
     pub(crate) accepts_plaintext: bool,
+    /// Empty in a clone.
+    pub(crate) guard: PortGuard,
 }
 
 impl Bound {
     /// Creates a plaintext listener.
     pub fn new(listener: Listener, serving: Serving) -> Bound {
-        Bound { listener, serving, tls: None, accepts_plaintext: true }
+        Bound { listener, serving, tls: None, accepts_plaintext: true, guard: PortGuard::default() }
     }
 
     /// Binds a URL. As in Go, `localhost` prefers IPv4.
@@ -52,7 +57,7 @@ impl Bound {
     }
 
     pub(crate) fn try_clone(&self) -> io::Result<Bound> {
-        Ok(Bound { listener: self.listener.try_clone()?, tls: self.tls.clone(), ..*self })
+        Ok(Bound { listener: self.listener.try_clone()?, tls: self.tls.clone(), guard: PortGuard::default(), ..*self })
     }
 
     /// Requires TLS.
@@ -126,29 +131,36 @@ impl Description {
 pub(super) struct NewConnection {
     socket: Loose,
     pub(super) serving: Serving,
+    /// Counts toward the listener's open connections while a clone exists.
+    pub(super) counted: Arc<()>,
     tls: Option<Tls>,
     accepts_plaintext: bool,
 }
 
 /// Accepts connections until the task is aborted.
 pub(super) async fn accept(bound: Bound, budget: Arc<Budget>, dispatch: impl Fn(NewConnection)) {
-    let Bound { listener, serving, tls, accepts_plaintext } = bound;
+    let Bound { listener, serving, tls, accepts_plaintext, guard: _guard } = bound;
     let listener = match listener.serve() {
         Ok(listener) => listener,
         Err(error) => return log::error!("cannot serve a listener", "error" = log::Shown(error)),
     };
-    let fd_limit = open_files::for_clients();
+    let (fd_limit, open) = (open_files::for_clients(), Arc::new(()));
     loop {
         match listener.accept().await {
-            // The kernel assigns the lowest free descriptor, so its number tracks how many are open.
-            Ok(socket) if socket.as_raw_fd() as u64 >= fd_limit => {
+            Ok(socket) if !open_files::admits(socket.as_raw_fd(), fd_limit, Arc::strong_count(&open) - 1) => {
                 log::warning!("rejected a client connection: too many open files", "open-files" = socket.as_raw_fd());
                 budget.rejected.note(LimitKind::Connections);
                 drop(socket);
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
             Ok(socket) => match socket.into_loose() {
-                Ok(socket) => dispatch(NewConnection { socket, serving, tls: tls.clone(), accepts_plaintext }),
+                Ok(socket) => dispatch(NewConnection {
+                    socket,
+                    serving,
+                    counted: Arc::clone(&open),
+                    tls: tls.clone(),
+                    accepts_plaintext,
+                }),
                 Err(error) => log::warning!("failed to accept a connection", "error" = log::Shown(error)),
             },
             Err(error) => {
@@ -187,6 +199,7 @@ impl Handshaker {
         {
             tls = None;
         }
+        let socket = Accepted::new(socket);
         let Some(tls) = tls else {
             return Some((Either::Left(socket), Arc::new(PeerIdentity { address: remote_addr, common_name: None })));
         };

@@ -280,7 +280,7 @@ impl Connections {
     fn serve(&self, connection: NewConnection, share: Share) {
         let this = self.clone();
         spawn_local(async move {
-            let (serving, _share) = (connection.serving, share);
+            let (serving, _share, _counted) = (connection.serving, share, Arc::clone(&connection.counted));
             // The large futures are boxed, so that a connection holds only the memory of its current stage.
             let Some((stream, peer)) = Box::pin(this.handshaker.establish(connection, &this.http2)).await else {
                 return;

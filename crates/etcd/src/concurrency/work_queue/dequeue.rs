@@ -34,7 +34,11 @@ impl Dequeue {
         Dequeue { backlog: Arc::clone(backlog), waiter: None, assigned: None, is_claiming: Arc::default() }
     }
 
-    pub(super) async fn next(mut self) -> Result<Job, Error> {
+    pub(super) async fn next(self) -> Result<Job, Error> {
+        self.backlog.client.shutdown().or(Box::pin(self.claim_or_wait())).await?
+    }
+
+    async fn claim_or_wait(mut self) -> Result<Job, Error> {
         let mut has_warned = false;
         loop {
             let waited = match self.claim_next().await {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use cetera_config::{Config, Url};
 use cetera_net::bind::{Options, explain};
-use cetera_net::socket::Listener;
+use cetera_net::socket::{Listener, PortGuard};
 use cetera_tls::Tls;
 
 use crate::front::http1::Serving;
@@ -34,7 +34,8 @@ pub(in crate::member) fn bind(config: &Config, tls: Option<&Tls>) -> Result<Vec<
             }
             let has =
                 |is_secure| urls.iter().any(|other| is_same_address(url, other) && other.is_secure() == is_secure);
-            let listener = Bound::new(listen(config, url, flag)?, serving);
+            let (listener, guard) = listen(config, url, flag)?;
+            let listener = Bound { guard, ..Bound::new(listener, serving) };
             bound.push(match tls.filter(|_| has(true)) {
                 Some(tls) if has(false) => listener.optionally_secured(tls.clone()),
                 Some(tls) => listener.secured(tls.clone()),
@@ -45,15 +46,19 @@ pub(in crate::member) fn bind(config: &Config, tls: Option<&Tls>) -> Result<Vec<
     Ok(bound)
 }
 
-pub(in crate::member) fn bind_peers(config: &Config) -> Result<Vec<PeerListener>, String> {
-    let bind = |url| Ok(PeerListener { listener: listen(config, url, "--listen-peer-urls")?, secure: url.is_secure() });
+pub(in crate::member) fn bind_peers(config: &Config) -> Result<(Vec<PeerListener>, Vec<PortGuard>), String> {
+    let bind = |url| {
+        let (listener, guard) = listen(config, url, "--listen-peer-urls")?;
+        Ok((PeerListener { listener, secure: url.is_secure() }, guard))
+    };
     config.listen_peer.iter().map(bind).collect()
 }
 
-fn listen(config: &Config, url: &Url, flag: &str) -> Result<Listener, String> {
+fn listen(config: &Config, url: &Url, flag: &str) -> Result<(Listener, PortGuard), String> {
     let reuse_port = config.flags.bool("socket-reuse-port");
     let options = Options { reuse_port, single_family: !reuse_port && has_other_family(config, url) };
-    Listener::bind_with(url, options).map_err(|error| match url.is_unix() {
+    let guarded = |listener| PortGuard::new(&listener).map(|guard| (listener, guard));
+    Listener::bind_with(url, options).and_then(guarded).map_err(|error| match url.is_unix() {
         true => explain("unix", &url.host, flag, &error),
         false => explain("tcp", &url.authority(), flag, &error),
     })
