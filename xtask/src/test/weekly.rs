@@ -39,7 +39,9 @@ pub(super) const TIER: Tier = Tier {
         Step::new("compat", Alone, || compat::run(&["--server".to_owned(), shell::server()?])),
         Step::new("libraries", Alone, || shell::run(conformance("libraries/run").arg(shell::server()?))),
         Step::new("install", Alone, || with_packages(&["git"], || shell::run(&mut script("tests/install")))),
-        Step::new("outside", Alone, || with_packages(&["git"], || shell::run(script("tests/outside").arg("--latest")))),
+        Step::new("outside", Alone, || {
+            with_packages(&["git"], || shell::run(script("tests/outside").args(["--latest", "--run"])))
+        }),
         Step::new("kubernetes", Alone, || with_packages(&["curl", "openssl"], kubernetes)),
         Step::new("apiserver", Alone, || shell::run(conformance("apiserver/run").arg(shell::server()?))),
         Step::new("console-schema", Alone, || with_packages(&["curl"], console_schema)),

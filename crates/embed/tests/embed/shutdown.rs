@@ -66,7 +66,8 @@ async fn a_release_without_a_quorum_does_not_prevent_the_shutdown() {
 async fn streams_and_waits_end_at_shutdown() {
     macro_rules! assert_end {
         ($($stream:ident),*) => {$(
-            let error = soon(async { loop { if let Err(error) = $stream.next().await.unwrap() { break error } } }).await;
+            let first_error = async { loop { if let Err(error) = $stream.next().await.unwrap() { break error } } };
+            let error = soon(first_error).await;
             assert!(error.to_string().contains("has shut down") && !error.is_transient(), "{error}");
             assert!(soon($stream.next()).await.is_none());
         )*};
