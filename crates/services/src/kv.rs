@@ -1,6 +1,7 @@
 //! Implements the KV service. Put, DeleteRange and Compact are handled here; ranges and transactions are in the
 //! submodules.
 
+mod delete;
 mod range;
 mod screen;
 mod txn;
@@ -80,6 +81,7 @@ impl Kv {
     ) -> CallResult {
         match (wait, reply) {
             (Wait::Read(read), Reply::Read) => self.read_in_turn(cx, call, read),
+            (Wait::Delete(client, request), reply) => self.finish_delete(cx, (call, client), request, reply),
             (Wait::Compaction, Reply::Applied(result)) => settle(cx, call, result),
             (Wait::Settled(slices), Reply::Settled) => {
                 cx.respond(call, slices);
@@ -202,7 +204,7 @@ fn delete_range<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) ->
         cx.throttle(call.id, Access::Write)?;
     }
     validate::delete_range(&request)?;
-    cx.propose(call, raft_request::DELETE_RANGE, &body)
+    cx.propose_for(call, raft_request::DELETE_RANGE, &body, Wait::Delete(call.caller.client, body.clone()))
 }
 
 /// Returns whether a delete is exempt from its client's write rate, because it removes a key. Most clients release a

@@ -151,6 +151,7 @@ impl From<Rejection> for Status {
         match rejection {
             // This is grpc-go's message for an expired context, not etcd's (G-11).
             Rejection::DeadlineExceeded => other(Code::DeadlineExceeded, "context deadline exceeded"),
+            Rejection::NoSpaceToDelete => other(Code::ResourceExhausted, cetera_formats::delete_refusal(None)),
             rejection => Error::from(rejection).into(),
         }
     }

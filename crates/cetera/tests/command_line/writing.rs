@@ -1,4 +1,4 @@
-//! Tests `edit`, `put --ttl` and `del --dry-run`.
+//! Tests `edit`, `put --ttl`, and the flags that `del` adds to etcdctl's.
 
 use crate::command_line::store::Store;
 
@@ -9,7 +9,8 @@ with_both_servers!(
     edit_refuses_broken_json,
     an_empty_file_cancels_an_edit,
     a_ttl_leaks_no_lease,
-    a_dry_run_matches_the_deletion
+    a_dry_run_matches_the_deletion,
+    a_deletion_in_parts_selects_the_same_keys
 );
 
 /// Returns a script that edits the key `k`. The `editor` is a script that gets the file as `$0`.
@@ -124,4 +125,20 @@ fn a_dry_run_matches_the_deletion(store: &Store) {
     store.reports(r"printf '\ndel b\ndel a --dry-run\n\n\n' | cetera txn", 3, "--dry-run");
     assert_eq!(store.run("cetera del a c --dry-run", 0), ("2\na\nb\n".into(), "Dry run: would delete 2 keys\n".into()));
     assert_eq!(store.json("cetera del '' --from-key --dry-run")["deleted"], 3);
+}
+
+fn a_deletion_in_parts_selects_the_same_keys(store: &Store) {
+    for range in ["a", "none", "a --prefix", "b --from-key", "a b --range", "b a --range", "'' --prefix"] {
+        let [whole, parts] = ["", "--in-parts"].map(|flag| {
+            store.put_keys("a a{1..3} b c");
+            store.ok(&format!("cetera del {range} {flag}; cetera get '' --prefix --keys-only"))
+        });
+        assert_eq!(whole, parts, "{range}");
+    }
+    store.put_keys("a b c");
+    store.reports(r"printf '\ndel a --in-parts\n\n\n' | cetera txn", 3, "--in-parts");
+    store.reports("cetera del a --in-parts --prev-kv", 128, "--prev-kv");
+    store.reports("cetera del --hex-keys --prefix 6", 128, "hexadecimal");
+    store.reports("cetera del a --in-parts --dry-run", 0, "would delete 1 key");
+    assert_eq!(store.ok("cetera del --hex-keys --range 61 6200"), "2\n");
 }

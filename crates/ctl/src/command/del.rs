@@ -1,6 +1,7 @@
 //! Implements `del`.
 
 mod dry_run;
+mod in_parts;
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
@@ -24,6 +25,11 @@ pub(super) const COMMAND: Command = Command {
         Flag::bool("from-key", "delete keys that are greater than or equal to the given key using byte compare"),
         Flag::bool("range", "delete range of keys"),
         Flag::bool("dry-run", "list the keys that would be deleted, without deleting them"),
+        Flag::bool(
+            "in-parts",
+            "delete in parts that fit a full disk; not atomic, and discards the history of all keys",
+        ),
+        Flag::bool("hex-keys", "read the key and the range end as hexadecimal"),
     ],
     run: Some(run),
     complete: Some(crate::complete::keys),
@@ -36,7 +42,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.flags.bool("dry-run") {
         return session.block_on(dry_run::run(&session, delete));
     }
-    let response = session.call(&delete)?;
+    let response = if invocation.flags.bool("in-parts") {
+        session.block_on(in_parts::run(&session, delete))?
+    } else {
+        session.call(&delete)?
+    };
     session.show(&Output::Delete(&response))
 }
 
@@ -49,6 +59,11 @@ pub(super) fn request(invocation: &Invocation) -> Result<DeleteRangeRequest, Exi
     if prefix && from_key {
         return Err(Exit::bad_args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
+    if flags.bool("in-parts") && flags.bool("prev-kv") {
+        return Err(Exit::bad_args("`--in-parts` cannot be used with `--prev-kv`; save the keys with `export` first"));
+    }
+    let decode = |arg: &Vec<u8>| if flags.bool("hex-keys") { from_hex(arg) } else { Ok(arg.clone()) };
+    let args = args.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
     let mut delete = DeleteRangeRequest { key: args[0].clone().into(), ..Default::default() };
     if let Some(end) = args.get(1) {
         if prefix || from_key {
@@ -73,4 +88,11 @@ pub(super) fn request(invocation: &Invocation) -> Result<DeleteRangeRequest, Exi
     }
     delete.prev_kv = flags.bool("prev-kv");
     Ok(delete)
+}
+
+fn from_hex(text: &[u8]) -> Result<Vec<u8>, Exit> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    let bytes = text.chunks(2).map(|pair| Some((digit(&pair[0])? * 16 + digit(pair.get(1)?)?) as u8));
+    let invalid = || Exit::bad_args(format!("`--hex-keys` needs pairs of hexadecimal digits, not {}", go::quote(text)));
+    bytes.collect::<Option<_>>().ok_or_else(invalid)
 }

@@ -96,7 +96,7 @@ fn operation(line: &[u8]) -> Result<RequestOp, Exit> {
     let invalid = || Exit::new(INVALID_INPUT, format!("invalid txn request: {shown}"));
     let command = OPERATIONS.iter().find(|c| c.name().as_bytes() == name).ok_or_else(invalid)?;
     let call = parse_line(command, args).map_err(|_| invalid())?;
-    if let Some(flag) = ["dry-run", "ttl"].into_iter().find(|flag| call.flags.changed(flag)) {
+    if let Some(flag) = ["dry-run", "in-parts", "ttl"].into_iter().find(|flag| call.flags.changed(flag)) {
         return Err(Exit::new(INVALID_INPUT, format!("invalid txn request: {shown} (txn does not support --{flag})")));
     }
     call.warn_about_flags(&["help", "print-value-only", "stream"], "it has no effect in a transaction");

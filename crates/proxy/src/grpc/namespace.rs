@@ -104,6 +104,15 @@ pub(super) fn enter(namespace: &Namespace, method: M, payload: Payload) -> Resul
     }
 }
 
+/// Rewrites the command in the refusal of `delete`, the client's DeleteRange request. Through this proxy, the member's
+/// command would select other keys.
+pub(super) fn leave_error(namespace: &Namespace, delete: Option<Bytes>, status: Status) -> Status {
+    let refused = delete.filter(|_| !namespace.is_root() && cetera_formats::is_delete_refusal(&status.message));
+    let Some(Ok(request)) = refused.map(DeleteRangeRequest::decode) else { return status };
+    let text = cetera_formats::delete_refusal(Some((&request.key, &request.range_end)));
+    Status::new(status.code, text + ". Run it only through this proxy, because its keys are relative to a namespace")
+}
+
 /// Returns whether the responses of `method` contain keys.
 pub(super) fn has_keys(method: M) -> bool {
     match method {

@@ -71,6 +71,7 @@ enum Outcome {
 impl Relay {
     /// Runs a unary RPC until its response can be sent.
     pub(super) async fn start(&self, request: Payload) -> Result<Started, Status> {
+        let delete = (self.method == MethodId::DeleteRange).then(|| request.0.clone());
         let request = &namespace::enter(&self.proxy.namespace, self.method, request)?;
         let attempts = async {
             let mut reserved = None;
@@ -89,7 +90,8 @@ impl Relay {
                 }
             }
         };
-        self.deadline.limit(attempts).await.map_err(|status| self.deadline.report(status))
+        let report = |status| namespace::leave_error(&self.proxy.namespace, delete, self.deadline.report(status));
+        self.deadline.limit(attempts).await.map_err(report)
     }
 
     async fn attempt(&self, client: Client, request: &Payload, has_charge: bool) -> Result<Outcome, Status> {

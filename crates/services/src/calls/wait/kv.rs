@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{RangeRequest, TxnRequest};
 
-use crate::caller::Caller;
+use crate::caller::{Caller, ClientId};
 
 #[derive(Debug)]
 pub(crate) enum Wait {
@@ -11,6 +11,8 @@ pub(crate) enum Wait {
     Read(Box<PendingRead>),
     /// A turn with enough budget left to serve a read that is ready.
     Turn,
+    /// The log entry of a DeleteRange. Holds the encoded request.
+    Delete(ClientId, Bytes),
     /// The log entry of a physical compaction, which responds only after space is reclaimed (KV-18).
     Compaction,
     /// The background work of an applied physical compaction. Holds the response.
