@@ -26,3 +26,5 @@ mod revoked;
 #[cfg(target_os = "linux")]
 mod snapshot;
 mod testbed;
+#[cfg(target_os = "linux")]
+mod volumes;

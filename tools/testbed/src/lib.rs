@@ -13,6 +13,7 @@ pub mod s3;
 pub mod seaweedfs;
 pub mod shell;
 pub mod terminal;
+pub mod volume;
 pub mod wait;
 
 pub use cluster::{Client, Cluster, Member};

@@ -105,7 +105,7 @@ fn quick_tests() -> Result {
 }
 
 fn shell_tests() -> Result {
-    let filter = format!("not {CORE} - test(/::({})$/)", weekly::S3_TESTS.join("|"));
+    let filter = format!("not {CORE} - test(/::({})$/) - {}", weekly::S3_TESTS.join("|"), weekly::VOLUME_TESTS);
     shell::run(nextest::command(&filter)?.arg(test_threads()).env("REAL_ETCD", etcd()?))
 }
 

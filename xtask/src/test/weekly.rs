@@ -31,6 +31,9 @@ const FILE_SYSTEM_PACKAGES: [&str; 4] =
 /// The ignored tests that need SeaweedFS. `--all` filters them out.
 pub(super) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypted_restores_from_s3_match_the_history"];
 
+/// Selects the ignored tests that need loop devices. `--all` filters them out.
+pub(super) const VOLUME_TESTS: &str = "test(/^volumes::cycles::/)";
+
 pub(super) const TIER: Tier = Tier {
     name: "weekly",
     steps: &[
@@ -136,7 +139,8 @@ fn file_systems() -> Result {
         }
         shell::run(script("tests/full-disk").args([&GATE.binary("cetera"), name]))?;
     }
-    Ok(())
+    nextest::build()?;
+    shell::run(nextest::command(VOLUME_TESTS)?.arg("--test-threads=1"))
 }
 
 /// Runs a script that needs root.

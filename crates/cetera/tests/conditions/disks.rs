@@ -6,8 +6,9 @@ use cetera_node::conditions::Condition as C;
 use cetera_testbed::Member;
 use cetera_testbed::wait::until;
 
-use super::{Trial, set_faults, start};
+use super::{Trial, prepare, set_faults, start};
 use crate::ctl::Ctl as _;
+use crate::volumes::await_finding;
 
 const HANG: &str = "sync_delay_us 3600000000";
 const RECOVER: &str = "sync_delay_us 0\nsync_error 0\nwrite_error 0\nno_free_space 0";
@@ -38,7 +39,7 @@ pub(super) fn the_only_disk_fails(trial: &mut Trial) {
     let cluster = start(1, &[]);
     let member = &cluster[0];
     let append_until_affected = || until("an entry to fail", || member.ctl(&["alarm", "list"]).is_err());
-    set_faults(member, "no_free_space 1\nwrite_error 28");
+    set_faults(member, "no_free_space 1\nsync_error 28");
     append_until_affected();
     trial.shows(member, &[C::LogFull, C::NoQuorum]);
     set_faults(member, RECOVER);
@@ -71,4 +72,26 @@ pub(super) fn one_or_all_disks_fail(trial: &mut Trial) {
     cluster.iter().for_each(|member| _ = trial.shows(member, &[C::DiskHung, C::NoQuorum]));
     set_all(RECOVER);
     trial.clears(member, &[C::DiskStalled, C::DiskHung, C::NoQuorum]);
+}
+
+pub(super) fn a_member_has_no_room_to_follow(trial: &mut Trial) {
+    let mut cluster = prepare(3, &[]);
+    for member in cluster.iter_mut() {
+        member.launch.set_env("CETERA_TEST_CATCH_UP_ENTRIES", 1);
+        member.launch.set_env("CETERA_TEST_CHECKPOINT_BYTES", 200_000);
+    }
+    let at = cluster.start_all().settle();
+    let (leader, member) = (&cluster[at], &cluster[(at + 1) % 3]);
+    let write = |count| (0..count).for_each(|_| _ = cluster.despite_elections(|it| it.put("key", &"x".repeat(10_000))));
+    set_faults(member, "no_free_space 1");
+    await_finding(leader, "disk_full_alone");
+    write(2);
+    trial.shows(member, &[C::DiskBehind]);
+
+    member.kill();
+    await_finding(leader, "member_down");
+    write(100);
+    trial.shows(member.start(), &[C::SnapshotSpace]);
+    set_faults(member, RECOVER);
+    trial.clears(member, &[C::DiskBehind, C::SnapshotSpace]);
 }

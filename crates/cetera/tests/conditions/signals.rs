@@ -143,6 +143,7 @@ impl Sample {
             // The status describes these from the cluster's point of view.
             let summaries: &[Condition] = match condition {
                 C::Electing | C::Unsettled => continue,
+                C::Stale if self.has(C::DiskBehind) || self.has(C::SnapshotSpace) => continue,
                 C::NoLeader | C::Stale => &[C::NoQuorum, C::HistoryConflict, C::Outdated, C::MemberBehind],
                 C::Isolated => &[C::HistoryConflict],
                 C::CutOff => &[C::LinkDown],

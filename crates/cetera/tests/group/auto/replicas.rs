@@ -76,10 +76,23 @@ fn a_replicas_quota_does_not_stop_the_voters_writes() {
     let site = Site::new(1).bootstrap();
     site.start_replica(REPLICA, &["--read-replica", "--quota-backend-bytes=65536"]);
     await_page(&site.hosts[REPLICA], "/readyz", "200 OK");
-    let error = site.hosts[REPLICA].ctl(&["put", "large", &"x".repeat(65_536)]).expect_err("it is too large");
-    assert!(error.contains("database space exceeded"), "{error}");
+    // The replica applies its own quota until it has learned the voters'.
+    retry(&["database space exceeded"], || site.hosts[REPLICA].ctl(&["put", "large", &"x".repeat(65_536)]));
     assert_eq!(site.hosts[0].ok(&["alarm", "list"]), "");
     site.hosts[0].ctl(&["put", "key", "value"]).expect("the voter accepts writes");
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn writes_through_a_replica_stop_at_the_voters_quota() {
+    let site = Site::new(1).bootstrap();
+    site.start(0, &["--quota-backend-bytes=1000000"]);
+    site.start_replica(REPLICA, &["--read-replica"]);
+    await_page(&site.hosts[REPLICA], "/readyz", "200 OK");
+    let (client, value) = (site.hosts[REPLICA].client(), "x".repeat(50_000));
+    let refusal = (0..30).find_map(|_| client.put("key", &value).err()).expect("the quota stops the writes");
+    assert!(refusal.message.contains("database space exceeded"), "{refusal:?}");
+    site.hosts[0].await_output(&["alarm", "list"], |printed| printed.contains("NOSPACE"));
 }
 
 #[test]

@@ -1,0 +1,93 @@
+//! Tests admission, reclamation and catching up on volumes that are full or unequal.
+
+use cetera_testbed::volume::with_own_mounts;
+
+use super::{
+    AUTO, UNIT, await_finding, await_writes, compact, count, deletion, fill, noise, prepare, put, start,
+    survive_another_program, when_it_fits,
+};
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_compaction_frees_space_on_a_tight_volume() {
+    with_own_mounts(|| {
+        let (volumes, cluster) = start(&[900], &[]);
+        let (client, value) = (cluster[0].client(), noise(1, UNIT));
+        for number in 0..330 {
+            when_it_fits(|| put(&client, &format!("{}/{number}", ["a", "b", "old"][number % 3]), &value));
+        }
+        volumes[0].resize_to_leave(115 * UNIT);
+        client.call::<()>("KV/DeleteRange", &deletion("old/")).unwrap();
+        compact(&client);
+        // These fit only if the member rewrites most segments, whose copies do not fit at once.
+        (0..80).for_each(|number| when_it_fits(|| put(&client, &format!("new/{number}"), &value)));
+        assert_eq!(["a/", "b/", "old/"].map(|prefix| count(&client, prefix)), [110, 110, 0]);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn writes_through_a_member_with_more_room_stop_when_the_quorum_is_full() {
+    with_own_mounts(|| {
+        for leader in [0, 1] {
+            let (volumes, cluster) = start(&[1_400, 320, 320], &[]);
+            cluster.move_leader(leader);
+            let (client, value) = (cluster[0].client(), noise(1, UNIT));
+            let written = fill(|_| put(&client, "key", &value));
+            assert!((64..320).contains(&written), "{written}");
+            assert!(volumes.iter().all(|volume| volume.free_bytes() > 32 * UNIT));
+            cluster.settle();
+            compact(&client);
+            cluster.iter().for_each(await_writes);
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_member_without_room_falls_behind_and_does_not_stop_writes() {
+    with_own_mounts(|| {
+        let (volumes, cluster) = start(&[1_400, 1_400, 220], &[]);
+        cluster.move_leader(2);
+        let (client, value) = (cluster[0].client(), noise(1, UNIT));
+        (0..300).for_each(|number| when_it_fits(|| put(&client, &format!("key/{number}"), &value)));
+        await_finding(&cluster[0], "disk_behind");
+        volumes[2].resize_to_leave(1_200 * UNIT);
+        await_writes(&cluster[2]);
+        assert_eq!(count(&cluster[2].client(), "key/"), 300);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn the_status_says_how_much_space_a_snapshot_lacks() {
+    with_own_mounts(|| {
+        let (volumes, mut cluster) = prepare(&[900; 3], &[AUTO]);
+        cluster.iter_mut().for_each(|member| member.launch.set_env("CETERA_TEST_CATCH_UP_ENTRIES", 1));
+        cluster.start_all().settle();
+        let (client, value) = (cluster[0].client(), noise(1, UNIT));
+        (0..245).for_each(|number| when_it_fits(|| put(&client, &format!("key/{number}"), &value)));
+        cluster.settle();
+        cluster[2].stop();
+        await_finding(&cluster[0], "member_down");
+        (0..130).for_each(|_| when_it_fits(|| put(&client, "hot", &value)));
+        volumes[2].resize_to_leave(150 * UNIT);
+        cluster[2].start();
+        let text = await_finding(&cluster[0], "snapshot_space");
+        assert!(text.contains("m3") && (text.contains(" MB") || text.contains(" MiB")), "{text}");
+        volumes[2].resize_to_leave(900 * UNIT);
+        await_writes(&cluster[2]);
+        assert_eq!(count(&cluster[2].client(), "hot"), 1);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn members_restart_and_serve_reads_while_another_program_takes_every_byte() {
+    with_own_mounts(|| {
+        for sizes in [&[400][..], &[400; 3]] {
+            let (volumes, cluster) = start(sizes, &[]);
+            survive_another_program(&volumes, &cluster, &noise(1, UNIT / 4));
+        }
+    });
+}
