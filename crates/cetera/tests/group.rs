@@ -6,6 +6,7 @@ mod audit;
 mod auth;
 mod auto;
 mod bootstrap;
+mod bulk_delete;
 mod compression;
 mod discovery;
 #[cfg(target_os = "linux")]

@@ -96,6 +96,17 @@ impl Store {
         }
     }
 
+    /// Returns a copy that provides views, hashes and sizes while another thread writes to this store.
+    pub fn stand_in(&mut self) -> Result<Store, LogError> {
+        Ok(Store {
+            compaction: self.compaction,
+            sum: self.sum,
+            hashes: self.hashes.clone(),
+            lineage: self.lineage.clone(),
+            ..Store::assemble(self.log.stand_in()?, self.index.clone(), self.current)
+        })
+    }
+
     /// Sets whether compaction and rewrite steps wait for the disk even if the log defers its writes.
     pub fn set_steps_block(&mut self, steps_block: bool) {
         self.steps_block = steps_block;

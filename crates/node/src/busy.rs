@@ -1,4 +1,4 @@
-//! Decides for how long another member's long apply may stop the lease clock.
+//! Decides for how long the long apply of a member that runs an older release may stop the lease clock.
 //!
 //! An apply counts only if this member recently had a long apply of the same entries. Any other is the replay of a
 //! backlog, which can go on indefinitely and must not keep dead clients' leases alive.

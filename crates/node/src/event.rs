@@ -187,6 +187,8 @@ pub enum Event {
     /// Like `Propose`, with a number that identifies each write's client, so that clients share the log fairly. The
     /// writes of client 0 never wait for others.
     ProposeFor(Vec<Proposal>, Vec<u64>),
+    /// A health probe. It is like [`Event::Read`], but does not wait for a long apply, so no client may see its result.
+    Probe(Ticket),
 }
 
 /// The reason that the node did not complete a request. `E:` names the corresponding etcd error.
@@ -301,7 +303,7 @@ pub struct WalWrite {
     pub must_sync: bool,
 }
 
-/// Messages that tell other members that this one is alive during a long apply.
+/// Messages to repeat. Unused, because the node sends its own heartbeats during a long apply.
 #[derive(Debug)]
 pub struct Keepalive {
     pub messages: Vec<PeerMessage>,
@@ -314,9 +316,9 @@ pub struct Keepalive {
 /// The work that the shell must perform after a step.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// The second half of the step will be slow, so a thread with other duties should leave it to the node thread.
+    /// Always false.
     pub is_slow: bool,
-    /// Messages to repeat until the second half of the step and its effects are complete.
+    /// Always `None`.
     pub keepalive: Option<Keepalive>,
     /// Log writes to append in order. Several may share one fsync. The step never waits for them.
     pub wal: Vec<WalWrite>,

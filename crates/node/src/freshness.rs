@@ -60,23 +60,18 @@ pub(crate) struct Confirmations {
 impl Confirmations {
     pub(crate) fn new(now_ms: u64, election_ms: u64) -> Self {
         let shared = Arc::new(Freshness::until(0, election_ms));
-        let this = Self { shared, confirmed_ms: now_ms, probed_ms: now_ms, was_behind: false };
-        this.allow(0);
+        let mut this = Self { shared, confirmed_ms: now_ms, probed_ms: now_ms, was_behind: false };
+        this.confirm(now_ms);
         this
     }
 
     pub(crate) fn confirm(&mut self, at_ms: u64) {
         self.confirmed_ms = self.confirmed_ms.max(at_ms);
-        self.allow(0);
-    }
-
-    /// Extends the deadline for a long apply that is about to start.
-    pub(crate) fn allow(&self, apply_ms: u64) {
-        let until_ms = self.confirmed_ms + limits::STALE_ELECTIONS * self.shared.election_ms + apply_ms;
+        let until_ms = self.confirmed_ms + limits::STALE_ELECTIONS * self.shared.election_ms;
         self.shared.until_ms.store(until_ms, Ordering::Relaxed);
     }
 
-    /// Discounts a long apply that has ended. The other members spent that time on the same entries.
+    /// Discounts time spent in a long apply. The other members spent that time on the same entries.
     pub(crate) fn exclude(&mut self, apply_ms: u64) {
         self.confirm(self.confirmed_ms + apply_ms);
     }

@@ -14,8 +14,8 @@ use cetera_proto::ceterapb::SnapshotFile;
 use cetera_proto::raftpb;
 use cetera_raft::Entry;
 use cetera_raft::log::FETCH_BYTES_MAX;
-use cetera_state::StateExport;
 use cetera_state::checkpoint::StateCheckpoint;
+use cetera_state::{State, StateExport};
 use cetera_storage::checkpoint::{self, CheckpointWriter};
 use cetera_storage::datadir;
 use cetera_storage::revision::Revision;
@@ -25,6 +25,7 @@ use cetera_storage::wal::{WalReader, ballast};
 
 use crate::checkpoint_sink::Sink;
 use crate::evidence::{self, SaveState};
+pub use crate::long_apply::{LongApplied, LongApply};
 use crate::replay::{decode, each_logged};
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
 use crate::space::DiskSpace;
@@ -93,6 +94,10 @@ pub enum Job {
     ReleaseSpace {
         kept_bytes: u64,
     },
+    /// Applies an entry with many deletions to the node's state.
+    Apply(Box<LongApply>),
+    /// Frees the state from before such an entry.
+    Free(Box<State>),
 }
 
 /// The work that waits for a [`Job::Load`].
@@ -109,6 +114,8 @@ pub enum Lane {
     Work,
     /// Short, latency-sensitive reads and buffered writes.
     Reads,
+    /// Long applies and their cleanup, which must not wait for other jobs. Their order does not matter.
+    Apply,
 }
 
 /// A range of entries that a lagging member needs and that is no longer in memory.
@@ -154,6 +161,8 @@ impl fmt::Debug for Job {
             Self::MarkFaulty { log } => write!(f, "MarkFaulty({log})"),
             Self::Quarantine(_) => f.write_str("Quarantine"),
             Self::RemoveOlder { index, log, .. } => write!(f, "RemoveOlder({index}, {log})"),
+            Self::Apply(job) => write!(f, "Apply({})", job.entry.index),
+            Self::Free(_) => f.write_str("Free"),
             Self::RaiseFormat => f.write_str("RaiseFormat"),
             Self::HoldSpace { .. } => f.write_str("HoldSpace"),
             Self::ReleaseSpace { .. } => f.write_str("ReleaseSpace"),
@@ -173,6 +182,8 @@ pub enum Work {
     Quarantine,
     Remove,
     RaiseFormat,
+    /// A long apply. The state is lost, so the node stops.
+    Apply,
 }
 
 impl Work {
@@ -186,6 +197,7 @@ impl Work {
             Self::Scrub => "checking the revision log for corruption",
             Self::KeepEvidence => "marking or quarantining a bad state",
             Self::Quarantine => "saving this member's state before it is repaired",
+            Self::Apply => "applying a bulk delete",
             Self::RaiseFormat => "raising the data format for compression",
         }
     }
@@ -238,6 +250,8 @@ pub enum JobDone {
     FormatRaised,
     /// Space was held back or released, as far as possible.
     SpaceAdjusted,
+    Applied(Box<LongApplied>),
+    Freed,
 }
 
 impl fmt::Debug for JobDone {
@@ -258,6 +272,8 @@ impl fmt::Debug for JobDone {
             Self::Repaired(_) => f.write_str("Repaired"),
             Self::Scrubbed(_) => f.write_str("Scrubbed"),
             Self::Failed { what, error } => write!(f, "Failed({}: {error})", what.name()),
+            Self::Applied(done) => write!(f, "Applied({})", done.entry.index),
+            Self::Freed => f.write_str("Freed"),
             Self::FormatRaised => f.write_str("FormatRaised"),
             Self::SpaceAdjusted => f.write_str("SpaceAdjusted"),
         }
@@ -269,6 +285,7 @@ impl Job {
         match self {
             Self::FetchEntries(_) | Self::Scrub(..) | Self::Load(..) => Lane::Reads,
             Self::WriteRecords { .. } | Self::MeasureDisk => Lane::Reads,
+            Self::Apply(_) | Self::Free(_) => Lane::Apply,
             _ => Lane::Work,
         }
     }
@@ -287,6 +304,8 @@ impl Job {
                 }
                 JobDone::Loaded(loader)
             }
+            Self::Apply(job) => JobDone::Applied(Box::new(job.run())),
+            Self::Free(_) => JobDone::Freed,
             Self::RemoveSegments(job) => match job.run() {
                 Ok(_) => JobDone::Removed,
                 Err(error) => JobDone::Failed { what: Work::Remove, error: error.to_string() },

@@ -10,10 +10,11 @@
 //! Invariants:
 //!
 //! - No lease expires before its deadline, and no renewal succeeds once its revocation is proposed.
-//! - No renewal is acknowledged while the log records less than the full TTL.
+//! - No renewal is acknowledged while the committed log records less than the full TTL.
 //! - After a process pause, nothing expires until the renewals that waited during the pause have been processed.
-//! - Leases do not age while a long apply keeps any member from processing renewals.
+//! - Leases do not age while an apply keeps a voter from processing renewals.
 
+mod ahead;
 mod due;
 mod forward;
 mod lessor;
@@ -26,7 +27,7 @@ use cetera_proto::ceterapb::{LeaseAnswer, LeaseAsk, LeaseReply};
 use cetera_state::LeaseEffect;
 use cetera_state::lease::LeaseTable;
 
-pub(crate) use self::due::revoked_by;
+use self::ahead::Ahead;
 use self::forward::Forwarder;
 pub(crate) use self::forward::{decode_request, reports_missing};
 use self::lessor::{Lessor, Renewed};
@@ -39,6 +40,7 @@ use crate::replies::{Replies, reject_all};
 pub(crate) struct Leases {
     lessor: Lessor,
     records: Records,
+    ahead: Ahead,
     /// Proposed but unapplied revocations by request ID, with the lease and its weight.
     revocations: HashMap<u64, (i64, usize)>,
     /// Keep-alives that wait for a log entry about their lease to be applied.
@@ -63,6 +65,7 @@ impl Leases {
         Self {
             lessor: Lessor::default(),
             records: Records::default(),
+            ahead: Ahead::default(),
             revocations: HashMap::new(),
             delayed: BTreeMap::new(),
             forwarder: Forwarder::new(nonce),
@@ -118,7 +121,7 @@ impl Leases {
     /// Forgets the lease proposals of earlier terms. Each has been applied or never will be.
     fn forget_proposed(&mut self) {
         self.revocations.clear();
-        self.records = Records::default();
+        (self.records, self.ahead) = Default::default();
     }
 
     pub(crate) fn may_expire_by(&self, at_ms: u64) -> bool {

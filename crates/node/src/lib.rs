@@ -37,6 +37,7 @@ mod leases;
 pub mod limits;
 pub mod links;
 mod log_writes;
+mod long_apply;
 pub mod migration;
 pub mod node;
 pub mod nospace;

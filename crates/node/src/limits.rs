@@ -195,11 +195,11 @@ pub const VOTE_ELECTIONS_MAX: u64 = 6;
 /// Election timeouts after which a member that cannot confirm that it is current is stale. It checks once per election
 /// timeout.
 pub const STALE_ELECTIONS: u64 = 4;
-/// Deleted keys at which a step counts as slow. Deleting this many takes about a millisecond.
+/// Deleted keys at which a job applies an entry. Deleting this many takes about a millisecond.
 pub const LONG_DELETIONS: u64 = 1_000;
 /// Changes per millisecond that even an overloaded member applies. A slower member counts as hung.
 pub const STALL_CHANGES_PER_MS: u64 = 10;
-/// The longest apply for which a member keeps its role and leases stop aging.
+/// The longest apply for which a member keeps its role and counts as healthy.
 pub const STALL_MS_MAX: u64 = 60_000;
 /// A follower's long applies share one [`STALL_MS_MAX`] unless they are this far apart.
 pub const STALL_QUIET_MS: u64 = 30_000;

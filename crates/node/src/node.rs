@@ -31,6 +31,7 @@ mod history;
 mod input;
 mod install;
 mod leases;
+mod lending;
 mod links;
 mod nospace;
 mod placement;
@@ -56,6 +57,7 @@ use cetera_state::State;
 
 pub(crate) use self::config::Disk;
 pub use self::config::NodeConfig;
+use self::lending::Lending;
 use self::publish::{NodeStatus, published_state};
 use self::space::Space;
 pub use self::stall::BUSY_CONTEXT;
@@ -94,7 +96,9 @@ use crate::transfers::Transfers;
 pub struct Node {
     config: NodeConfig,
     group: Group,
+    /// A read-only stand-in during a long apply; see `lending.rs`.
     state: State,
+    lending: Lending,
     mode: Mode,
     peers: Peers,
     evidence: Evidence,
@@ -236,6 +240,7 @@ impl Node {
             disks: Disks::default(),
             confirmations,
             apply_queue: ApplyQueue::default(),
+            lending: Lending::default(),
             record_writer: RecordWriter::new(config.tick_ms, config.records_write_bytes()),
             exports: VecDeque::new(),
             is_slice_loading: false,
@@ -360,6 +365,7 @@ impl Node {
             self.take(event, effects)?;
         }
         if !self.quarantine.is_pending()
+            && !self.lending.is_lent()
             && let Some(message) = self.incoming.offer(&self.group, self.config.member_id, self.checkpoints.log())
         {
             self.group.step(message);
@@ -374,9 +380,6 @@ impl Node {
         }
         // A single ready holds a limited number of committed entries.
         while self.process_ready(effects)? {}
-        if self.broadcast_commit_before_slow_apply(effects) {
-            self.process_ready(effects)?;
-        }
         self.save_history(effects)
     }
 
@@ -449,12 +452,15 @@ impl Node {
         if self.serve_lagging_members(effects) {
             self.advance(effects)?;
         }
-        self.replace_states(effects)?;
-        if slices {
-            self.slices(effects)?;
+        if !self.lending.is_lent() {
+            self.replace_states(effects)?;
+            // A series of long applies leaves no other steps for slices.
+            if slices || self.apply_queue.is_draining() {
+                self.slices(effects)?;
+            }
+            self.update_room();
+            self.background(effects)?;
         }
-        self.update_room();
-        self.background(effects)?;
         effects.tally.renewed = self.leases.take_renewed();
         self.note_applied_changes(u64::from(effects.tally.revoked));
         // Last, make a new history ID durable before any message carries it, and publish everything applied above.
@@ -462,7 +468,7 @@ impl Node {
         self.publish(effects)?;
         // Publishing has flushed this step's records.
         self.write_records(effects);
-        Ok(())
+        self.lend_state(effects)
     }
 
     /// Applies committed entries and processes readies until the group has none left. This is the first action of

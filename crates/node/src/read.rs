@@ -19,6 +19,8 @@ use crate::limits::READ_RETRY_MS;
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum Waiting {
     Read(Ticket),
+    /// A health probe, which need not wait for a long apply.
+    Probe(Ticket),
     /// A lease request. The round confirms leadership after its arrival, and ensures that any grant acknowledged by
     /// another member is applied here.
     Lease(Requester, LeaseRequest),
@@ -59,11 +61,20 @@ pub(crate) struct Reads {
     /// The member ID and startup nonce, which make contexts unique across members and restarts.
     origin: (u64, u64),
     counter: u64,
+    /// Whether this member has applied a confirmed read index since it started.
+    pub(crate) has_caught_up: bool,
 }
 
 impl Reads {
     pub(crate) fn new(member_id: u64, nonce: u64) -> Self {
-        Self { queued: Vec::new(), round: None, confirmed: VecDeque::new(), origin: (member_id, nonce), counter: 0 }
+        Self {
+            queued: Vec::new(),
+            round: None,
+            confirmed: VecDeque::new(),
+            origin: (member_id, nonce),
+            counter: 0,
+            has_caught_up: false,
+        }
     }
 
     pub(crate) fn push(&mut self, waiting: Waiting, deadline_ms: u64) {
@@ -119,7 +130,7 @@ impl Reads {
                     taken.push((*deadline, *requester, *request));
                     false
                 }
-                Waiting::Read(_) | Waiting::LeaseTable(..) | Waiting::Leadership | Waiting::Freshness(_) => true,
+                _ => true,
             });
         };
         for (_, waiting) in &mut self.confirmed {
@@ -142,16 +153,20 @@ impl Reads {
         let mut free = Vec::new();
         while self.confirmed.front().is_some_and(|(index, _)| *index <= applied) {
             let (_, waiting) = self.confirmed.pop_front().expect("the queue is not empty");
+            self.has_caught_up = true;
             free.extend(waiting.into_iter().map(|(_, waiting)| waiting));
         }
         free
     }
 
-    /// Takes the confirmed renewals of the leases that `may_skip_apply` accepts, whatever their read index.
-    pub(crate) fn take_renewals(&mut self, may_skip_apply: impl Fn(i64) -> bool) -> Vec<Waiting> {
-        let is_ready = |it: &Waiting| matches!(it, Waiting::Lease(_, LeaseRequest::Renew(id)) if may_skip_apply(*id));
-        let rounds = self.confirmed.iter_mut();
-        rounds.flat_map(|(_, waiting)| waiting.extract_if(.., |(_, it)| is_ready(it))).map(|(_, it)| it).collect()
+    /// Takes the confirmed requests for which `select` returns a value, whatever their read index.
+    pub(crate) fn take_early<T>(&mut self, mut select: impl FnMut(Waiting) -> Option<T>) -> Vec<T> {
+        let mut early = Vec::new();
+        self.confirmed.retain_mut(|(_, waiting)| {
+            waiting.retain(|(_, it)| select(*it).map(|taken| early.push(taken)).is_none());
+            !waiting.is_empty()
+        });
+        early
     }
 
     pub(crate) fn expire(&mut self, now_ms: u64) -> Vec<Waiting> {

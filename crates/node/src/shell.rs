@@ -114,7 +114,7 @@ pub trait Environment {
     /// Sends messages and snapshots to other members. `published` is the state about to be published, if any.
     fn send(&mut self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>);
 
-    /// Starts repeating messages from another thread, or stops doing so. Needed only where an apply takes time.
+    /// Is never called.
     fn keep_alive(&mut self, _keepalive: Option<Keepalive>) {}
 
     /// Queues writes for the log thread.

@@ -7,13 +7,13 @@
 //! - `cetera-log` appends all queued writes with one fsync, so batches grow with load.
 //! - `cetera-jobs` runs checkpoints, rewrites and segment preallocation, and `cetera-reads` does the node's short
 //!   reads and buffered writes.
-//! - `cetera-beats` exists only during a long apply, and repeats the node's heartbeats.
+//! - `cetera-apply` exists only to apply a bulk delete, or to free the index that it replaced.
 //!
 //! Heartbeats, renewals and reads continue while the disk hangs. [`cetera_node::shell`] lists the few steps that wait
 //! for it.
 
+mod applier;
 mod handle;
-mod keepalive;
 mod log;
 pub(crate) mod notices;
 mod pacer;
@@ -35,6 +35,7 @@ use cetera_storage::vfs::Vfs;
 use cetera_storage::vfs::background::{Activity, DISK};
 use cetera_storage::wal::{PrepareJob, Wal};
 
+use self::applier::Applier;
 pub use self::handle::{MailBox, NodeHandle};
 use self::log::Log;
 use self::process::Process;
@@ -147,7 +148,7 @@ pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeT
         reads,
         peers: shell.peers,
         mailboxes: Vec::new(),
-        repeater: None,
+        applier: Applier::new(shell.vfs.clone(), shell.checkpoints.clone()),
         stepped_at: Instant::now(),
     };
     let options = Options { tick: Duration::from_millis(shell.tick_ms), reserve_bytes: shell.reserve_bytes };

@@ -7,7 +7,7 @@ mod screen;
 mod txn;
 
 use bytes::Bytes;
-use cetera_node::event::Reply;
+use cetera_node::event::{Event, Reply};
 use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use cetera_proto::services::MethodId;
 use cetera_proto::wire::raft_request;
@@ -152,7 +152,12 @@ impl Kv {
         if is_serializable {
             return self.read_in_turn(cx, call.id, read);
         }
-        cx.confirm(call.id, Wait::Read(read));
+        if read.caller.is_internal && matches!(&read.request, Read::Range(range) if range.key == range::HEALTH_KEY) {
+            cx.node.send(Event::Probe(cx.ticket(call.id)));
+            cx.wait(call.id, Wait::Read(read));
+        } else {
+            cx.confirm(call.id, Wait::Read(read));
+        }
         Ok(())
     }
 

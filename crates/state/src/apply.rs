@@ -12,6 +12,7 @@
 //! - Apply sees alarms but never a quota, so members with different quotas reach the same state.
 
 mod disputed;
+mod outlook;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ use cetera_proto::etcdserverpb::{AlarmRequest, LeaseCheckpointRequest, LeaseGran
 use cetera_proto::raftpb::{self, ConfChange, ConfChangeType, ConfState, EntryType};
 use prost::Message;
 
+pub use self::outlook::{LeaseFate, LeaseOutlook};
 use crate::auth::{Identity, Requirement, TokenEffect};
 use crate::error::{ApplyError, Failure, Fatal, split};
 use crate::flags::EtcdFlags;
@@ -222,6 +224,11 @@ impl State {
         }
     }
 
+    /// Returns the [`Outcome::request_id`] of an entry, unless it is malformed.
+    pub fn request_id(&self, index: u64, request: &Bytes) -> Option<u64> {
+        self.decode(index, request).ok().map(|entry| entry.request_id)
+    }
+
     fn decode(&self, index: u64, data: &Bytes) -> Result<Entry, Fatal> {
         if self.versions.rules.decodes_as_etcd() {
             request::etcd::decode(index, data)
@@ -248,6 +255,18 @@ impl State {
         self.applied_term = term;
     }
 
+    /// Checks the alarms and the caller's permissions.
+    fn admit(&self, caller: Identity<'_>, request: &Request) -> Result<(), Failure> {
+        self.check_alarms(request)?;
+        if self.auth.is_enabled() {
+            match self.versions.rules.authorizes_as_etcd() {
+                false => self.auth.check_request(caller, request, &self.leases)?,
+                true => self.auth.check_as_etcd(caller, request, &self.leases, self.versions.cluster())?,
+            }
+        }
+        Ok(())
+    }
+
     fn perform(
         &mut self,
         index: u64,
@@ -257,14 +276,8 @@ impl State {
         events: &mut Vec<EventRec>,
         side_effects: &mut SideEffects,
     ) -> Result<Applied, Failure> {
-        self.check_alarms(&request)?;
+        self.admit(caller, &request)?;
         let rules = self.versions.rules;
-        if self.auth.is_enabled() {
-            match rules.authorizes_as_etcd() {
-                false => self.auth.check_request(caller, &request, &self.leases)?,
-                true => self.auth.check_as_etcd(caller, &request, &self.leases, self.versions.cluster())?,
-            }
-        }
         match request {
             Request::Range(_) if !needs_response => Ok(self.done()),
             Request::Range(request) => {

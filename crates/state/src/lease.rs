@@ -79,6 +79,8 @@ pub struct LeaseTable {
     attached: BTreeMap<Key, i64>,
     /// The total length of those keys.
     attached_bytes: usize,
+    /// Their number, if this is a read-only copy, in which `attached` is empty.
+    stand_in_keys: Option<usize>,
     len: usize,
     /// Sum of fingerprints of every lease and every attachment.
     sum: u64,
@@ -86,7 +88,14 @@ pub struct LeaseTable {
 
 impl Default for LeaseTable {
     fn default() -> Self {
-        Self { shards: vec![Arc::default(); SHARDS], attached: BTreeMap::new(), attached_bytes: 0, len: 0, sum: 0 }
+        Self {
+            shards: vec![Arc::default(); SHARDS],
+            attached: BTreeMap::new(),
+            stand_in_keys: None,
+            attached_bytes: 0,
+            len: 0,
+            sum: 0,
+        }
     }
 }
 
@@ -97,7 +106,7 @@ impl LeaseTable {
 
     /// Returns the number and the total length of the attached keys.
     pub(crate) fn attached_totals(&self) -> (u64, u64) {
-        (self.attached.len() as u64, self.attached_bytes as u64)
+        (self.stand_in_keys.unwrap_or(self.attached.len()) as u64, self.attached_bytes as u64)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -110,6 +119,9 @@ impl LeaseTable {
 
     /// Returns the lease that a key is attached to, or [`NO_LEASE`].
     pub fn lease_of(&self, key: &[u8]) -> i64 {
+        if self.stand_in_keys.is_some() {
+            return self.iter().find(|(_, lease)| lease.first_from(key) == Some(key)).map_or(NO_LEASE, |(id, _)| id);
+        }
         self.attached.get(key).copied().unwrap_or(NO_LEASE)
     }
 
@@ -126,6 +138,16 @@ impl LeaseTable {
     /// Returns a snapshot that another thread can serialize.
     pub(crate) fn snapshot(&self) -> LeaseSnapshot {
         LeaseSnapshot { shards: self.shards.clone() }
+    }
+
+    /// Returns a read-only copy. The reverse index is too large to copy, so a search by key visits every lease.
+    pub(crate) fn stand_in(&self) -> LeaseTable {
+        LeaseTable {
+            shards: self.shards.clone(),
+            attached: BTreeMap::new(),
+            stand_in_keys: Some(self.attached.len()),
+            ..*self
+        }
     }
 
     /// Grants a lease (L-1, L-3; etcd `lessor.Grant`). The ID has already been chosen, and the TTL raised to the
@@ -271,8 +293,11 @@ impl LeaseTable {
                 attachments += 1;
             }
         }
-        assert_eq!(self.attached.len(), attachments, "every attached key is in its lease");
-        assert_eq!(self.attached.keys().map(|key| key.len()).sum::<usize>(), self.attached_bytes);
+        assert_eq!(self.attached_totals().0, attachments, "every attached key is in its lease");
+        assert_eq!(
+            self.iter().flat_map(|(_, lease)| lease.keys()).map(<[u8]>::len).sum::<usize>(),
+            self.attached_bytes
+        );
         assert_eq!(self.iter().count(), self.len);
         assert_eq!(self.sum, sum);
     }
@@ -281,6 +306,9 @@ impl LeaseTable {
 /// Covers the keys of all leases.
 impl SortedKeys for LeaseTable {
     fn first_from(&self, from: &[u8]) -> Option<&[u8]> {
+        if self.stand_in_keys.is_some() {
+            return self.iter().filter_map(|(_, lease)| lease.first_from(from)).min();
+        }
         let range = (Bound::Included(from), Bound::Unbounded);
         self.attached.range::<[u8], _>(range).next().map(|(key, _)| &**key)
     }

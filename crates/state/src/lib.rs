@@ -44,7 +44,7 @@ mod weight;
 mod wire;
 
 pub use self::{
-    apply::{Applied, ConfOutcome, LeaseEffect, Outcome},
+    apply::{Applied, ConfOutcome, LeaseEffect, LeaseFate, LeaseOutlook, Outcome},
     checkpoint::{RestoreError, StateCheckpoint, StateRestore, StateTables},
     epochs::Epochs,
     error::{ApplyError, Fatal},

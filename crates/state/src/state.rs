@@ -97,6 +97,24 @@ impl State {
         }
     }
 
+    /// Returns a read-only copy, for use while another thread applies an entry to this state. It shares the keys and
+    /// the leases, so it is cheap. It must not apply entries, maintain its store or be checkpointed.
+    pub fn stand_in(&mut self) -> Result<State, LogError> {
+        Ok(State {
+            store: self.store.stand_in()?,
+            leases: self.leases.stand_in(),
+            members: self.members.clone(),
+            alternatives: None,
+            alarms: self.alarms.clone(),
+            versions: self.versions.clone(),
+            auth: self.auth.clone(),
+            usage_limits: self.usage_limits.clone(),
+            epochs: self.epochs.clone(),
+            boundaries: self.boundaries.clone(),
+            ..*self
+        })
+    }
+
     /// Returns the index of the last applied entry, or 0 before the first.
     pub fn applied_index(&self) -> u64 {
         self.applied_index

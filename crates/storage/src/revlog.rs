@@ -175,8 +175,11 @@ pub struct RevLog {
     futile: Option<Conditions>,
     compression: Compression,
     encoder: Encoder,
+    /// See [`RevLog::stand_in`].
+    is_stand_in: bool,
 }
 
+#[derive(Copy, Clone)]
 struct Active {
     id: u32,
     /// Offset of the next record, counting pending records.
@@ -204,6 +207,29 @@ impl RevLog {
         open::open(vfs, dir, options, manifest)
     }
 
+    /// Flushes the log and returns a copy for reads and size queries, while another thread appends to this log.
+    pub fn stand_in(&mut self) -> Result<RevLog, LogError> {
+        self.flush()?;
+        Ok(RevLog {
+            vfs: self.vfs.clone(),
+            dir: self.dir.clone(),
+            table: self.table.clone(),
+            sync: self.sync.clone(),
+            pending: Pending::default(),
+            sparse: SparseCursor::default(),
+            active: self.active,
+            next_id: self.next_id.clone(),
+            retired: self.retired.clone(),
+            unlinked: self.unlinked.clone(),
+            planned: self.planned.clone(),
+            deferred: self.deferred.clone(),
+            compression: self.compression.clone(),
+            encoder: Encoder::default(),
+            is_stand_in: true,
+            ..*self
+        })
+    }
+
     /// Makes appends and rewrites compress their records while `compression` is active.
     pub fn set_compression(&mut self, compression: Compression) {
         self.compression = compression;
@@ -212,6 +238,7 @@ impl RevLog {
     /// Appends a record to the pending buffer. Revisions must strictly increase. This never fails: the next
     /// [`RevLog::flush`] reports a full disk. Tries to flush first if [`MAX_PENDING_BYTES`] are pending.
     pub fn append(&mut self, revision: Revision, tombstone: bool, payload: &[&[u8]]) -> Location {
+        assert!(!self.is_stand_in, "append to a stand-in");
         assert!(revision > self.appended, "append of {revision:?} after {:?}", self.appended);
         let len: usize = payload.iter().map(|part| part.len()).sum();
         let size = (RECORD_HEADER + len) as u64;
@@ -469,6 +496,7 @@ impl RevLog {
     /// created at the same moment. During a relocation, the index may hold old locations in segments that the manifest
     /// omits, so the checkpoint must wait or map them with [`Relocation::translate`].
     pub fn manifest(&self) -> LogManifest {
+        assert!(!self.is_stand_in, "the segments of a stand-in may be growing");
         LogManifest {
             segments: self.table.segments.iter().map(|segment| segment.info()).collect(),
             next_id: self.next_id.load(Ordering::Relaxed),
@@ -514,7 +542,7 @@ impl RevLog {
 
     /// Returns the total uncompressed size of the unreleased records, including pending ones.
     pub fn live_bytes(&self) -> u64 {
-        debug_assert_eq!(self.live_bytes, self.count_live_bytes());
+        debug_assert!(self.is_stand_in || self.live_bytes == self.count_live_bytes());
         self.live_bytes
     }
 

@@ -48,6 +48,8 @@ pub(crate) enum Thread {
     Job,
     /// The running read completes.
     Read,
+    /// A long apply completes.
+    Apply,
     /// Background work for a client request completes.
     Work,
     Frontend(u16),

@@ -473,6 +473,7 @@ impl Host {
             Thread::LogRetry => self.log_retry(core),
             Thread::Job => self.job_ends(core),
             Thread::Read => self.read_ends(core),
+            Thread::Apply => self.apply_ends(core),
             Thread::Work => self.work_ends(core),
             Thread::Frontend(frontend) => self.frontend_turn(frontend, core),
             Thread::FrontendTick(frontend) => self.frontend_tick(frontend, core),
@@ -570,8 +571,8 @@ pub(crate) fn start_of(options: &Options, role: Role, member_id: u64, nonce: u64
         keep: Keep { entries: options.keep.0, bytes: options.keep.1 },
         log: RevLogOptions { segment_bytes: options.log_segment_bytes },
         checkpoint_log_bytes: Some(options.checkpoint_log_bytes),
-        // Otherwise no deletion here would be long enough.
-        long_deletions: 1,
+        // Otherwise no deletion here would be long enough. Members differ, so that both paths are compared.
+        long_deletions: 1 + nonce % 3,
         limits: StateLimits {
             inline_response_bytes: options.response_sizes.inline_bytes / 32,
             ..StateLimits::default()

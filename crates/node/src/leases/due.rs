@@ -82,7 +82,7 @@ impl Leases {
 }
 
 /// Returns the leases that `requests` revoke. Later entries may grant the same IDs again.
-pub(crate) fn revoked_by<'a>(requests: impl Iterator<Item = &'a Bytes>) -> HashSet<i64> {
+pub(super) fn revoked_by<'a>(requests: impl Iterator<Item = &'a Bytes>) -> HashSet<i64> {
     let revoked = |request: &Bytes| Some(pb::InternalRaftRequest::decode(request.clone()).ok()?.lease_revoke?.id);
     requests.filter_map(revoked).collect()
 }

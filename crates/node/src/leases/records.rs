@@ -25,6 +25,10 @@ impl Records {
         self.to_clear.insert(lease);
     }
 
+    pub(super) fn is_clearing(&self, lease: i64) -> bool {
+        self.clearing.contains(&lease)
+    }
+
     pub(super) fn cleared(&mut self, lease: i64) {
         self.clearing.remove(&lease);
     }

@@ -8,8 +8,8 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_mvcc::Cold;
 use cetera_proto::raftpb;
 use cetera_raft::{Entry, EntryKind};
-use cetera_state::LeaseEffect;
 use cetera_state::member::MemberChange;
+use cetera_state::{LeaseEffect, Outcome};
 use prost::Message as _;
 
 use super::{Node, fatal, has_other_voter, log_bytes};
@@ -26,7 +26,7 @@ impl Node {
         }
         while let Some(next) = self.next_to_apply() {
             match next {
-                Next::Apply(entry) => self.apply_entry(entry, effects)?,
+                Next::Apply(entry) => self.apply_entry(&entry, effects)?,
                 Next::Load(cold) => effects.jobs.push(Job::Load(cold, Loader::Apply)),
             }
         }
@@ -39,7 +39,12 @@ impl Node {
     fn next_to_apply(&mut self) -> Option<Next<Cold>> {
         // A broken state skips requests, so it reads no records.
         let is_broken = self.health.is_broken();
-        self.apply_queue.next(self.now_ms, |request| if is_broken { None } else { self.state.cold_records(request) })
+        self.apply_queue.next(
+            self.now_ms,
+            |request| if is_broken { None } else { self.state.cold_records(request) },
+            |request| if is_broken { 0 } else { self.state.deletions(request) },
+            self.config.long_deletions,
+        )
     }
 
     /// Has new entries logged with this member's flags for as long as apply follows etcd's rules.
@@ -47,13 +52,8 @@ impl Node {
         self.group.annotate(if self.state.is_migrating() { self.migration.annotation.clone() } else { Bytes::new() });
     }
 
-    fn apply_entry(&mut self, entry: Entry, effects: &mut Effects) -> Result<(), Fatal> {
-        self.checkpoints.applied(log_bytes(&entry));
-        self.dirty = true;
-        if entry.term > self.state.applied_term() {
-            // Unapplied proposals from earlier terms were lost with the old leader, unless it is still forwarding them.
-            self.proposals.expedite(entry.term, self.now_ms + self.config.lost_proposal_ms());
-        }
+    fn apply_entry(&mut self, entry: &Entry, effects: &mut Effects) -> Result<(), Fatal> {
+        self.before_entry(entry);
         match entry.kind {
             EntryKind::Normal if entry.data.is_empty() || self.health.is_broken() || self.skips(entry.index) => {
                 self.state.skip(entry.index, entry.term, &entry.data);
@@ -61,54 +61,83 @@ impl Node {
             EntryKind::Normal => {
                 let is_awaited = |id| self.proposals.is_awaited(id);
                 let earlier_events = self.events.len();
-                let Entry { index, term, data, annotation, .. } = &entry;
-                let outcome = match self.state.apply(*index, *term, data, annotation, &mut self.events, is_awaited) {
-                    Err(error) if error.is_corruption() && has_other_voter(&self.state, self.config.member_id) => {
-                        self.fence(Trust::Broken, effects);
-                        return Ok(());
-                    }
-                    outcome => outcome.map_err(fatal)?,
-                };
-                self.checkpoints.changed(log_bytes(&entry), self.events.len() - earlier_events);
-                effects.tally.applied(outcome.op, outcome.result.is_ok());
-                if outcome.is_disputed {
-                    effects.tally.disputed.get_or_insert(entry.index);
-                }
-                if let Ok(applied) = &outcome.result
-                    && let Some(effect) = &applied.lease_effect
-                {
-                    match effect {
-                        LeaseEffect::Granted { ttl, .. } => effects.tally.granted.push(*ttl),
-                        LeaseEffect::Revoked { .. } => effects.tally.revoked += 1,
-                        LeaseEffect::Checkpointed(_) => {}
-                    }
-                    let leads = self.leads();
-                    self.leases.applied(effect, leads, self.now_ms, &mut effects.replies);
-                }
-                effects.token_effects.extend(outcome.token_effect);
-                if let Some(hash) = outcome.compaction_hash
-                    && self.state.store().log().live_bytes() <= limits::COMPACTION_HASH_BYTES_MAX
-                {
-                    self.compaction.hashing();
-                    effects.jobs.push(Job::CompactionHash(Box::new(hash)));
-                }
-                // A write follows everything that was committed before it was proposed.
-                if self.confirmations.is_urgent(self.now_ms)
-                    && let Some(sent_ms) = self.proposals.sent_ms(outcome.request_id)
-                {
-                    self.confirmations.confirm(sent_ms);
-                }
-                if self.leases.revocation_applied(outcome.request_id) {
-                    effects.tally.expired += 1;
-                } else if let Some(ticket) = self.proposals.applied(outcome.request_id, entry.data.len()) {
-                    effects.replies.push((ticket, Reply::Applied(outcome.result)));
-                }
+                let Entry { index, term, data, annotation, .. } = entry;
+                let outcome = self.state.apply(*index, *term, data, annotation, &mut self.events, is_awaited);
+                return self.after_request(entry, outcome, self.events.len() - earlier_events, effects);
             }
-            EntryKind::ConfChange => self.apply_change(&entry, effects)?,
+            EntryKind::ConfChange => self.apply_change(entry, effects)?,
             EntryKind::ConfChangeV2 => {
                 return Err(Fatal(format!("entry {} has unsupported type ConfChangeV2", entry.index)));
             }
         }
+        self.after_entry(entry);
+        Ok(())
+    }
+
+    /// Accounts for an entry that the node's state does not contain yet.
+    pub(super) fn before_entry(&mut self, entry: &Entry) {
+        self.checkpoints.applied(log_bytes(entry));
+        self.dirty = true;
+        if entry.term > self.state.applied_term() {
+            // Unapplied proposals from earlier terms were lost with the old leader, unless it is still forwarding them.
+            self.proposals.expedite(entry.term, self.now_ms + self.config.lost_proposal_ms());
+        }
+    }
+
+    /// Acts on the outcome of a request that produced this many `changes`.
+    pub(super) fn after_request(
+        &mut self,
+        entry: &Entry,
+        outcome: Result<Outcome, cetera_state::Fatal>,
+        changes: usize,
+        effects: &mut Effects,
+    ) -> Result<(), Fatal> {
+        let outcome = match outcome {
+            Err(error) if error.is_corruption() && has_other_voter(&self.state, self.config.member_id) => {
+                self.fence(Trust::Broken, effects);
+                return Ok(());
+            }
+            outcome => outcome.map_err(fatal)?,
+        };
+        self.checkpoints.changed(log_bytes(entry), changes);
+        effects.tally.applied(outcome.op, outcome.result.is_ok());
+        if outcome.is_disputed {
+            effects.tally.disputed.get_or_insert(entry.index);
+        }
+        if let Ok(applied) = &outcome.result
+            && let Some(effect) = &applied.lease_effect
+        {
+            match effect {
+                LeaseEffect::Granted { ttl, .. } => effects.tally.granted.push(*ttl),
+                LeaseEffect::Revoked { .. } => effects.tally.revoked += 1,
+                LeaseEffect::Checkpointed(_) => {}
+            }
+            let leads = self.leads();
+            self.leases.applied(effect, leads, self.now_ms, &mut effects.replies);
+        }
+        effects.token_effects.extend(outcome.token_effect);
+        if let Some(hash) = outcome.compaction_hash
+            && self.state.store().log().live_bytes() <= limits::COMPACTION_HASH_BYTES_MAX
+        {
+            self.compaction.hashing();
+            effects.jobs.push(Job::CompactionHash(Box::new(hash)));
+        }
+        // A write follows everything that was committed before it was proposed.
+        if self.confirmations.is_urgent(self.now_ms)
+            && let Some(sent_ms) = self.proposals.sent_ms(outcome.request_id)
+        {
+            self.confirmations.confirm(sent_ms);
+        }
+        if self.leases.revocation_applied(outcome.request_id) {
+            effects.tally.expired += 1;
+        } else if let Some(ticket) = self.proposals.applied(outcome.request_id, entry.data.len()) {
+            effects.replies.push((ticket, Reply::Applied(outcome.result)));
+        }
+        self.after_entry(entry);
+        Ok(())
+    }
+
+    fn after_entry(&mut self, entry: &Entry) {
         self.health.applied(&self.state);
         if self.leads()
             && !self.health.is_fenced()
@@ -117,7 +146,6 @@ impl Node {
         {
             self.leases.promote(entry.term, self.state.leases(), self.now_ms, self.config.election_ms);
         }
-        Ok(())
     }
 
     /// Injected bug: returns whether this member skips an entry that the others apply.

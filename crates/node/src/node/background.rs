@@ -137,7 +137,10 @@ impl Node {
     }
 
     pub(super) fn job_done(&mut self, done: JobDone, effects: &mut Effects) -> Result<(), Fatal> {
+        let Some(done) = self.lending.admit(done) else { return Ok(()) };
         match done {
+            JobDone::Applied(applied) => self.take_state_back(*applied, effects)?,
+            JobDone::Failed { what: Work::Apply, error } => return Err(Fatal(error)),
             JobDone::RecordsWritten { log, error } => {
                 self.record_writer.finished();
                 // The files of a replaced state may be gone.
@@ -182,7 +185,7 @@ impl Node {
             JobDone::Quarantined(_) => self.quarantine.saved(),
             JobDone::FormatRaised => self.format.raised(),
             JobDone::Measured(space) => self.disk_measured(&space, effects),
-            JobDone::Removed | JobDone::SpaceAdjusted | JobDone::Marked | JobDone::Repaired(_) => {}
+            JobDone::Removed | JobDone::SpaceAdjusted | JobDone::Freed | JobDone::Marked | JobDone::Repaired(_) => {}
             JobDone::CompactionHash(hash) => {
                 if self.compaction.hashed() {
                     self.state.store_mut().remember_hash(hash);
@@ -211,6 +214,7 @@ impl Node {
             Work::CatchUp | Work::Scrub | Work::KeepEvidence => {}
             // The next startup removes the files.
             Work::Remove => {}
+            Work::Apply => unreachable!("a failed apply stops the node"),
         }
     }
 }

@@ -34,14 +34,16 @@ impl Node {
     /// Starts writing the revision log once per tick, or sooner if much of it is only in memory.
     pub(super) fn write_records(&mut self, effects: &mut Effects) {
         let (number, applied_index) = (self.checkpoints.log(), self.state.applied_index());
-        self.record_writer.begin_if_due(self.state.store_mut().log_mut(), number, applied_index, self.now_ms);
+        if !self.lending.is_lent() {
+            self.record_writer.begin_if_due(self.state.store_mut().log_mut(), number, applied_index, self.now_ms);
+        }
         effects.jobs.extend(self.record_writer.take_logged(self.group.durable_index()));
     }
 
     /// Returns a job that writes the rest of the revision log after a stop, unless the write-ahead log lags behind it.
     /// Only a salvage without the write-ahead log needs those records.
     pub fn last_write(&mut self) -> Option<WriteJob> {
-        let is_logged = self.group.durable_index() >= self.state.applied_index();
+        let is_logged = self.group.durable_index() >= self.state.applied_index() && !self.lending.is_lent();
         is_logged.then(|| self.state.store_mut().log_mut().write_job())
     }
 
@@ -69,7 +71,7 @@ impl Node {
         if self.mode == Mode::Running {
             // The revision log may be on another disk, which matters only once it has filled the backlog.
             let records_ms = if self.backlog_room() == 0 { self.record_writer.latency_ms(now_ms) } else { 0 };
-            let loading_ms = self.apply_queue.latency_ms(now_ms);
+            let loading_ms = self.apply_queue.latency_ms(now_ms).max(self.lending.overdue_ms(now_ms));
             let latency_ms = self.writes.latency_ms(now_ms).max(records_ms).max(loading_ms);
             self.disks.measured(latency_ms, tick_ms, election_ms);
             // Without writes, a slow sync would remain the latest.

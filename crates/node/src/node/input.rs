@@ -27,6 +27,7 @@ impl Node {
                     self.enqueue(Waiting::Read(ticket), effects);
                 }
             }
+            Event::Probe(ticket) => self.enqueue(Waiting::Probe(ticket), effects),
             Event::Renew(renewals) => {
                 for Renewal { ticket, lease } in renewals {
                     self.submit_lease_request(ticket, LeaseRequest::Renew(lease), effects);
@@ -242,6 +243,7 @@ impl Node {
         }
         self.now_ms = now_ms;
         self.started_ms.get_or_insert(now_ms);
+        let applying_since_ms = self.lending.excused_since_ms(now_ms);
         let elapsed_ms = self.clock.since_tick(now_ms);
         if elapsed_ms >= self.config.election_ms {
             self.leases.hold(now_ms + 2 * self.config.tick_ms);
@@ -275,7 +277,8 @@ impl Node {
             }
             self.watch_disks();
             self.review_space();
-            if self.mode == Mode::Running {
+            // A successor could renew no lease until it had finished the same long apply.
+            if self.mode == Mode::Running && (has_applied || applying_since_ms.is_none()) {
                 self.place_leader(effects);
             }
             self.check_freshness(has_applied, effects);
@@ -284,10 +287,12 @@ impl Node {
             self.release_held(effects);
             self.leases.expire_delayed(now_ms, &mut effects.replies);
         }
-        self.proposals.expire(now_ms, &mut effects.replies);
+        // Requests that wait for a long apply do not time out during it.
+        let expiry_ms = applying_since_ms.unwrap_or(now_ms);
+        self.proposals.expire(expiry_ms, &mut effects.replies);
         let rejection = if self.leader() == 0 { Rejection::NoLeader } else { Rejection::Timeout };
         self.leases.expire_forwarded(now_ms, rejection, &mut effects.replies);
-        self.reject_waiting(now_ms, Rejection::Timeout, effects);
+        self.reject_waiting(expiry_ms, Rejection::Timeout, effects);
     }
 
     /// Rejects the requests in the read queue whose deadline is at or before `now_ms`.
@@ -299,7 +304,7 @@ impl Node {
 
     fn reject(&mut self, waiting: Waiting, rejection: Rejection, effects: &mut Effects) {
         match waiting {
-            Waiting::Read(ticket) | Waiting::LeaseTable(ticket, ..) => {
+            Waiting::Read(ticket) | Waiting::Probe(ticket) | Waiting::LeaseTable(ticket, ..) => {
                 reject_all([ticket], rejection, &mut effects.replies)
             }
             Waiting::Freshness(_) => {}

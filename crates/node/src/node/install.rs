@@ -72,7 +72,9 @@ impl Node {
 
     /// Catches up and installs the replacement state, if this member is fenced and has received one.
     pub(super) fn take_replacement(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        let Some(mut replacement) = self.incoming.replacement.take() else { return Ok(()) };
+        let Some(mut replacement) = self.incoming.replacement.take_if(|_| !self.lending.is_lent()) else {
+            return Ok(());
+        };
         // The write-ahead log must continue from the replacement, also after a restart.
         let follows =
             self.retention.wal.range().0 <= replacement.index() + 1 && self.checkpoints.index() <= replacement.index();

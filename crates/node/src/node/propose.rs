@@ -144,7 +144,7 @@ impl Node {
             Some(Rejection::Corrupt)
         } else if self.space.own.is_behind {
             Some(Rejection::Behind)
-        } else if behind > limits::UNAPPLIED_ENTRIES_MAX {
+        } else if behind > limits::UNAPPLIED_ENTRIES_MAX && !self.apply_queue.is_draining() {
             Some(Rejection::TooManyRequests)
         } else {
             None

@@ -1,10 +1,7 @@
 //! Drives the confirmation rounds that linearizable reads and lease requests share.
 
-use std::cell::LazyCell;
-
 use super::Node;
 use crate::event::{Effects, Reply};
-use crate::leases::revoked_by;
 use crate::read::{LeaseRequest, Waiting};
 
 impl Node {
@@ -36,7 +33,7 @@ impl Node {
         if self.leads() {
             // A leader without a quorum steps down by itself.
             if self.group.committed_in_term()
-                && (has_applied || self.apply_queue.is_empty())
+                && (has_applied || self.apply_queue.is_empty() && !self.lending.is_lent())
                 && !self.health.is_fenced()
                 && !self.is_blocked_by_stalls(|_| true)
             {
@@ -62,16 +59,9 @@ impl Node {
     /// Completes the confirmed requests whose read index has been applied.
     pub(super) fn complete_reads(&mut self, effects: &mut Effects) {
         let leads = self.leads();
-        let mut ready = self.reads.ready(self.state.applied_index());
-        // While an entry waits for the disk, a renewal depends on it only if its lease is granted or revoked there.
-        if self.apply_queue.is_loading() && self.reads.waits_for_apply() {
-            let revoked = LazyCell::new(|| revoked_by(self.group.requests_after(self.state.applied_index())));
-            ready
-                .extend(self.reads.take_renewals(|id| self.state.leases().get(id).is_some() && !revoked.contains(&id)));
-        }
-        for waiting in ready {
+        for waiting in self.reads.ready(self.state.applied_index()) {
             match waiting {
-                Waiting::Read(ticket) => effects.replies.push((ticket, Reply::Read)),
+                Waiting::Read(ticket) | Waiting::Probe(ticket) => effects.replies.push((ticket, Reply::Read)),
                 Waiting::LeaseTable(ticket, request, deadline_ms) => {
                     let table = self.state.leases();
                     self.leases.serve_from_table(ticket, request, deadline_ms, table, &mut effects.replies);
@@ -85,6 +75,21 @@ impl Node {
                     self.leases.serve_query(requester, query, self.state.leases(), self.now_ms, &mut effects.replies);
                 }
             }
+        }
+        if self.apply_queue.is_blocked() {
+            self.pass_probes(effects);
+            if leads && self.leases.primary_in() == Some(self.group.term()) {
+                self.leases.renew_ahead(&mut self.reads, &self.group, &self.state, self.now_ms, &mut effects.replies);
+            }
+        }
+    }
+
+    /// Completes the confirmed health probes during a long apply, unless it is part of catching up.
+    fn pass_probes(&mut self, effects: &mut Effects) {
+        let was_current = (self.leads() || self.reads.has_caught_up) && !self.confirmations.is_behind(self.now_ms);
+        if was_current && self.lending.excused_since_ms(self.now_ms).is_some() {
+            let probes = self.reads.take_early(|it| if let Waiting::Probe(ticket) = it { Some(ticket) } else { None });
+            effects.replies.extend(probes.into_iter().map(|ticket| (ticket, Reply::Read)));
         }
     }
 }

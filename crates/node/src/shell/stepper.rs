@@ -33,8 +33,6 @@ pub struct Stepper {
     is_measuring: bool,
     /// The buffer for a turn's events.
     events: Vec<Event>,
-    /// The effects of a slow step that another thread began and the node thread must finish.
-    begun: Option<Effects>,
     /// The duration of the first half of the current step.
     first_half: (Duration, Phase),
 }
@@ -50,7 +48,6 @@ impl Stepper {
             disk_low: false,
             is_measuring: false,
             events: Vec::new(),
-            begun: None,
             first_half: (Duration::ZERO, Phase::Replication),
         }
     }
@@ -64,30 +61,26 @@ impl Stepper {
         self.node.last_write()
     }
 
-    /// Returns whether a delivering thread may run a turn. It may not while a step is unfinished.
+    /// Returns true, because a delivering thread may always run a turn.
     pub fn may_be_stepped_by_others(&self) -> bool {
-        self.begun.is_none()
+        true
     }
 
     /// Returns when the next turn is due if no event arrives first.
     pub fn due(&self) -> Duration {
-        if self.begun.is_none() { self.due.first() } else { Duration::ZERO }
+        self.due.first()
     }
 
     /// Returns whether no work remains except timers.
     pub fn is_quiescent(&self) -> bool {
-        self.begun.is_none() && !self.due.has_slices()
+        !self.due.has_slices()
     }
 
-    /// Runs a turn on the node thread, after finishing any step that another thread began. Returns when the next turn
-    /// is due.
+    /// Runs a turn on the node thread. Returns when the next turn is due.
     ///
     /// # Errors
     /// The member must stop.
     pub fn turns(&mut self, env: &mut impl Environment) -> Result<Duration, Fatal> {
-        if let Some(effects) = self.begun.take() {
-            self.finish(effects, false, env)?;
-        }
         self.turn(SteppedBy::NodeThread, env)
     }
 
@@ -123,25 +116,12 @@ impl Stepper {
         self.send_and_log(&mut effects, env);
         self.first_half =
             (env.now() - now, if self.node.is_installing() { Phase::Install } else { Phase::Replication });
-        if by == SteppedBy::OtherThread && effects.is_slow {
-            self.begun = Some(effects);
-            return Ok(self.due());
-        }
         self.finish(effects, slice, env)?;
         Ok(self.due())
     }
 
     /// Runs the second half of a turn.
     fn finish(&mut self, mut effects: Effects, slice: bool, env: &mut impl Environment) -> Result<(), Fatal> {
-        let Some(keepalive) = effects.keepalive.take() else { return self.apply(effects, slice, env) };
-        // This also covers the effects, because freeing the previous state can take as long as the apply.
-        env.keep_alive(Some(keepalive));
-        let result = self.apply(effects, slice, env);
-        env.keep_alive(None);
-        result
-    }
-
-    fn apply(&mut self, mut effects: Effects, slice: bool, env: &mut impl Environment) -> Result<(), Fatal> {
         let began = env.now();
         self.node.advance(&mut effects)?;
         let applied = if effects.tally.applied.is_empty() { began } else { env.now() };

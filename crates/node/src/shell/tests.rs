@@ -28,6 +28,7 @@ struct Recorder {
     replies: Vec<Reply>,
     /// Writes that the log thread has not taken yet.
     queue: VecDeque<WalWrite>,
+    applies: Vec<Job>,
     has_log_space: bool,
     is_disk_low: bool,
 }
@@ -97,7 +98,8 @@ impl Environment for Recorder {
         true
     }
 
-    fn work(&mut self, _: Job) -> bool {
+    fn work(&mut self, job: Job) -> bool {
+        self.applies.extend(matches!(job, Job::Apply(_)).then_some(job));
         true
     }
 }
@@ -126,6 +128,7 @@ fn member(members: u64) -> (Stepper, Recorder) {
         now: Duration::ZERO,
         inbox: Inbox::default(),
         left: Vec::new(),
+        applies: Vec::new(),
         log,
         space,
         published: opened.node.published(),
@@ -252,7 +255,7 @@ fn appended(entries: &[pb::InternalRaftRequest], from: u64, commit: u64) -> Peer
 }
 
 #[test]
-fn a_follower_acknowledges_after_the_sync_and_leaves_a_long_apply_to_the_node_thread() {
+fn a_follower_acknowledges_after_the_sync_and_leaves_a_long_apply_to_a_job() {
     let (mut stepper, mut env) = member(3);
     let push_peer_messages = |message: PeerMessage, stepper: &mut Stepper, env: &mut Recorder| {
         assert_eq!(env.inbox.push_peer_messages(vec![message], 100), 4);
@@ -275,12 +278,11 @@ fn a_follower_acknowledges_after_the_sync_and_leaves_a_long_apply_to_the_node_th
     env.left();
     // The deletion is committed. The next entry is queued for the log before the deletion is applied.
     assert_eq!(push_peer_messages(appended(&[put(3)], 6, 5), &mut stepper, &mut env), ["log"]);
-    assert!(!stepper.may_be_stepped_by_others());
-    assert_eq!(stepper.due(), Duration::ZERO, "the node thread is to end it at once");
+    let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
+    env.inbox.send(Event::Job(env.applies.remove(0).run(&vfs, Path::new("/data"))));
     let applied = env.published.applied_index;
     stepper.turns(&mut env).expect("turns");
     assert_eq!((applied, env.published.applied_index), (4, 5));
-    assert!(stepper.may_be_stepped_by_others());
 }
 
 #[test]

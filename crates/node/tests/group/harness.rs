@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cetera_node::event::{Change, Effects, Event, EventBatch, Keepalive, Proposal, Renewal, Reply, Ticket};
+use cetera_node::event::{Change, Effects, Event, EventBatch, Proposal, Renewal, Reply, Ticket};
 use cetera_node::job::{Job, Lane};
 use cetera_node::limits;
 use cetera_node::recovery::{self, Opened, Report, Start, StartError};
@@ -69,8 +69,8 @@ pub(crate) struct Host {
     pub(crate) wake_ms: Option<u64>,
     pub(crate) replies: Vec<(u64, Reply)>,
     pub(crate) batches: Vec<Arc<EventBatch>>,
-    /// The messages that it last asked to have repeated.
-    pub(crate) keepalive: Option<Keepalive>,
+    /// Its long applies do not end.
+    pub(crate) holds_applies: bool,
     pub(crate) report: Report,
 }
 
@@ -146,7 +146,7 @@ fn host() -> Host {
         wake_ms: None,
         replies: Vec::new(),
         batches: Vec::new(),
-        keepalive: None,
+        holds_applies: false,
         report: Report::default(),
     }
 }
@@ -362,8 +362,7 @@ impl Cluster {
         loop {
             let host = &mut self.hosts[at];
             let Some(life) = &mut host.life else { return Ok(()) };
-            let mut effects = life.node.step(&mut events).map_err(|error| error.to_string())?;
-            host.keepalive = effects.keepalive.take().or(host.keepalive.take());
+            let effects = life.node.step(&mut events).map_err(|error| error.to_string())?;
             let Effects { wal, messages, snapshots, events: batch, replies, jobs, release_wal, wake_ms, .. } = effects;
             host.wake_ms = wake_ms;
             if let Some(through) = release_wal {
@@ -592,8 +591,11 @@ impl Cluster {
             let host = &mut self.hosts[at];
             let Some(life) = host.life.as_mut().filter(|_| !host.stalled) else { continue };
             // Short jobs have their own thread in the server, so they do not queue behind the others.
-            let next = life.jobs.iter().position(|job| job.lane() == Lane::Reads).unwrap_or(0);
-            let Some(job) = life.jobs.remove(next) else { continue };
+            let mut lanes = [Lane::Reads, Lane::Apply, Lane::Work].into_iter();
+            let next = lanes.find_map(|lane| {
+                life.jobs.iter().position(|job| job.lane() == lane && !(host.holds_applies && lane == Lane::Apply))
+            });
+            let Some(job) = next.and_then(|next| life.jobs.remove(next)) else { continue };
             let vfs: Arc<dyn Vfs> = Arc::new(host.vfs.clone());
             let done = job.run(&vfs, &life.checkpoints.clone());
             if host.vfs.has_stopped() {

@@ -122,7 +122,7 @@ impl Checker<'_> {
         self.range(serializable).await.map_err(|error| format!("RANGE ERROR:{error}"))
     }
 
-    /// Reads one key. The call is internal, so it also works on a learner.
+    /// Reads one key. The call is internal, so it also works on a learner, and does not wait for a bulk delete.
     async fn range(&self, serializable: bool) -> Result<(), String> {
         let request = RangeRequest { key: Bytes::from_static(b"health"), limit: 1, serializable, ..Default::default() };
         let method = MethodId::Range.method();

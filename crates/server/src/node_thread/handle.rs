@@ -192,8 +192,7 @@ impl NodeHandle {
                 Err(TryLockError::WouldBlock) => return,
                 Err(TryLockError::Poisoned(_)) => break,
             };
-            let Some((stepper, process)) = guard.as_mut().filter(|(stepper, _)| stepper.may_be_stepped_by_others())
-            else {
+            let Some((stepper, process)) = guard.as_mut() else {
                 break;
             };
             match stepper.turn(SteppedBy::OtherThread, process) {

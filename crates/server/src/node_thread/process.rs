@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::Published;
-use cetera_node::event::{Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
+use cetera_node::event::{Event, EventBatch, Reply, Ticket, WalWrite};
 use cetera_node::job::{Job, JobDone, Lane, Loader};
 use cetera_node::shell::{Environment, LogSpace, Phase};
 use cetera_node::snapshot::SnapshotSend;
@@ -19,8 +19,8 @@ use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::transport::Mail;
 use cetera_state::auth::TokenEffect;
 
+use super::applier::Applier;
 use super::handle::{MailBox, NodeHandle};
-use super::keepalive::Repeater;
 use super::log::Log;
 use super::{ShellJob, notices};
 use crate::metrics::METRICS;
@@ -36,7 +36,7 @@ pub(super) struct Process {
     pub(super) reads: mpsc::Sender<Job>,
     pub(super) peers: PeersHandle,
     pub(super) mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
-    pub(super) repeater: Option<Repeater>,
+    pub(super) applier: Applier,
     /// When the last step ended.
     pub(super) stepped_at: Instant,
 }
@@ -93,6 +93,7 @@ impl Environment for Process {
     }
 
     fn tally(&mut self, tally: &Tally, took: Duration) {
+        let took = if tally.applied.is_empty() { took } else { took + self.applier.take_duration() };
         METRICS.stepped(tally, took);
         slow::record(Activity::Apply, took);
         for initiative in &tally.initiatives {
@@ -119,12 +120,6 @@ impl Environment for Process {
     fn send(&mut self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>) {
         let roster = published.filter(|new| self.handle.is_new_roster(new));
         self.peers.post(messages, snapshots, roster);
-    }
-
-    fn keep_alive(&mut self, keepalive: Option<Keepalive>) {
-        let peers = self.peers.clone();
-        let send = move |mut messages| peers.post(&mut messages, Vec::new(), None);
-        self.repeater = keepalive.map(|keepalive| Repeater::start(keepalive, send));
     }
 
     fn log(&mut self, writes: Vec<WalWrite>) {
@@ -179,6 +174,10 @@ impl Environment for Process {
         }
         match job.lane() {
             Lane::Work => self.jobs.send(ShellJob::Node(job)).is_ok(),
+            Lane::Apply => {
+                let unstarted = self.applier.start(job, self.handle.clone());
+                unstarted.is_none_or(|job| self.jobs.send(ShellJob::Node(job)).is_ok())
+            }
             Lane::Reads => self.reads.send(job).is_ok(),
         }
     }

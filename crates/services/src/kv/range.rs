@@ -21,8 +21,8 @@ use crate::status::{Code, Error, other};
 use crate::transport::CallId;
 use crate::usage::Access;
 
-/// The key that `etcdctl endpoint health` reads.
-const HEALTH_KEY: &[u8] = b"health";
+/// The key that `etcdctl endpoint health` and the HTTP health checks read.
+pub(super) const HEALTH_KEY: &[u8] = b"health";
 
 impl Kv {
     /// Handles Range (KV-1 to KV-10).

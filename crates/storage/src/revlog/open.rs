@@ -73,6 +73,7 @@ pub(crate) fn open(
         encoder: Encoder::default(),
         live_bytes: manifest.segments.iter().map(|segment| segment.live_bytes).sum(),
         futile: None,
+        is_stand_in: false,
     })
 }
 

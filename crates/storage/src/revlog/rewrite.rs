@@ -73,6 +73,7 @@ const MAX_RETIRED_SEGMENTS: u64 = 4;
 const COPY_BYTES: usize = 1 << 20;
 
 /// A replaced segment whose file has not been removed yet.
+#[derive(Clone)]
 pub(crate) struct RetiredSegment {
     segment: Arc<Segment>,
     /// Manifests of this and later generations do not list the segment.

@@ -26,6 +26,8 @@ const READ_US: (u64, u64) = (100, 20_000);
 const PASSWORD_US: (u64, u64) = (10, 60_000);
 /// The time to produce one part of a response.
 const PART_US: (u64, u64) = (10, 2_000);
+/// How much shorter a long apply is than other jobs. Here even small deletes are long, and each blocks all writes.
+const APPLIES_PER_JOB: u64 = 100;
 
 enum ShellJob {
     Node(Job),
@@ -42,7 +44,7 @@ enum Running {
     Prepared(Prepared),
 }
 
-/// Queued and running jobs. Reads and client work each have their own thread.
+/// Queued and running jobs. Reads, long applies and client work have their own threads.
 #[derive(Default)]
 pub(super) struct Jobs {
     queue: VecDeque<ShellJob>,
@@ -53,13 +55,15 @@ pub(super) struct Jobs {
     reads: VecDeque<Job>,
     reading: Option<Job>,
     reading_until_us: u64,
+    applies: VecDeque<Job>,
+    applying: Option<Job>,
     work: VecDeque<(WorkKind, Ticket, Work)>,
     working: Option<(Ticket, Work)>,
 }
 
 impl Jobs {
     pub(super) fn is_idle(&self) -> bool {
-        self.waiting() == 0 && self.reading.is_none()
+        self.waiting() == 0 && self.reading.is_none() && self.applying.is_none()
     }
 
     pub(super) fn waiting(&self) -> u64 {
@@ -71,6 +75,7 @@ impl Jobs {
         match job.lane() {
             Lane::Work => self.queue.push_back(ShellJob::Node(job)),
             Lane::Reads => self.reads.push_back(job),
+            Lane::Apply => self.applies.push_back(job),
         }
     }
 
@@ -101,6 +106,7 @@ impl Host {
     /// Starts the next job on each idle thread.
     pub(super) fn jobs_kick(&mut self, core: &mut Core) {
         self.reads_kick(core);
+        self.apply_kick(core);
         self.work_kick(core);
         let Some(process) = &mut self.process else { return };
         if process.jobs.running.is_some() {
@@ -147,6 +153,33 @@ impl Host {
         let jobs = &mut self.process.as_mut().expect("checked above").jobs;
         (jobs.reading, jobs.reading_until_us) = (jobs.reads.pop_front(), core.now_us + takes_us);
         self.schedule(takes_us, Thread::Read, core);
+    }
+
+    fn apply_kick(&mut self, core: &mut Core) {
+        let Some(Process { jobs, .. }) = self.process.as_deref_mut() else { return };
+        if jobs.applying.is_some() {
+            return;
+        }
+        jobs.applying = jobs.applies.pop_front();
+        let takes_us = match jobs.applying {
+            None => return,
+            Some(Job::Apply(_)) => core.rng.skewed(10, core.options.job_us.1 / APPLIES_PER_JOB),
+            Some(_) => 0,
+        };
+        self.schedule(takes_us, Thread::Apply, core);
+    }
+
+    pub(super) fn apply_ends(&mut self, core: &mut Core) {
+        let Some(process) = &mut self.process else { return };
+        let Some(job) = process.jobs.applying.take() else { return };
+        let done = job.run(&process.vfs, &process.checkpoints);
+        if self.disk.has_stopped() {
+            return;
+        }
+        core.trace.note(core.now_us, Kind::Job, self.index as u64, 3, 0);
+        core.trace.say(core.now_us, &format!("m{}", self.index), || format!("apply ends: {done:?}"));
+        self.send(Event::Job(done), core);
+        self.apply_kick(core);
     }
 
     /// Completes the running job and read now, because the disk has recovered.

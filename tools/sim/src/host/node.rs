@@ -64,21 +64,12 @@ impl Host {
             Next::Step if process.turns.holder.is_some() => return,
             Next::Step => {}
         }
-        if !process.turns.stepper().may_be_stepped_by_others() {
-            return self.wake_node(core);
-        }
         let Some(until) = self.step(core, |stepper, env| stepper.turn(SteppedBy::OtherThread, env)) else {
             return;
         };
         let (now, name) = (self.now(core), self.name());
         let Some(process) = &mut self.process else { return };
-        let is_partial = until.is_zero();
-        core.trace.say(core.now_us, &name, || {
-            format!(
-                "a submitting thread steps the node{}",
-                if is_partial { " and leaves the rest to the node thread" } else { "" }
-            )
-        });
+        core.trace.say(core.now_us, &name, || "a submitting thread steps the node".to_owned());
         if process.turns.inbox.set_alarm(until, now) {
             self.wake_node(core);
         }
