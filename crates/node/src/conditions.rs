@@ -227,6 +227,13 @@ impl Published {
         self.timeless_conditions().any(|row| row.withholds_keys)
     }
 
+    /// Returns whether to serve clients without waiting to publish this member's attributes again, which a full disk
+    /// may prevent.
+    pub fn serves_unpublished(&self) -> bool {
+        let has_served = self.members.iter().any(|it| it.id == self.member_id && !it.client_urls.is_empty());
+        self.facts.is_disk_full && self.leader != 0 && has_served
+    }
+
     /// Returns the conditions for an effect that does not depend on the time.
     fn timeless_conditions(&self) -> Conditions {
         Conditions::of(self, 0)

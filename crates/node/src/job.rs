@@ -90,7 +90,6 @@ pub enum Job {
         seed: u64,
     },
     /// Frees the checkpoint's copy and part of the ballast, so that reclamation can start on a full disk.
-    /// The shell also removes the spare segments.
     ReleaseSpace {
         kept_bytes: u64,
     },

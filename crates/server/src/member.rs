@@ -300,7 +300,8 @@ impl Member {
             observe(self, &published);
             // Such a member may never become ready, but it must serve health checks and status requests.
             let awaits_auth = !published.auth.is_enabled() && !self.config.flags.text("root-password-file").is_empty();
-            if !awaits_auth && (published.history.isolated || published.migrating && published.fenced) {
+            let lacks_space = published.serves_unpublished() && self.place.as_ref().is_none_or(Place::is_confirmed);
+            if !awaits_auth && (lacks_space || published.history.isolated || published.migrating && published.fenced) {
                 self.listen();
             }
             // A joiner learns of the migration only from its first message.

@@ -89,7 +89,8 @@ impl NodeThreads {
 
     /// Returns whether either log failed on a full disk, which now has space.
     pub(crate) fn can_reopen_log(&self) -> bool {
-        self.log.can_reopen.load(std::sync::atomic::Ordering::Relaxed) || self.handle.published().facts.can_reopen
+        self.log.can_reopen.load(std::sync::atomic::Ordering::Relaxed)
+            || self.handle.published().facts.can_reopen && self.log.probe_space()
     }
 
     /// Returns whether a helper or worker thread has panicked.

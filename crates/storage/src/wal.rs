@@ -708,7 +708,16 @@ impl Wal {
         }
         let n = active.file.read_at(&mut bytes, from).map_err(WalError::io("read", &active.path))?;
         assert_eq!(n, bytes.len(), "short read of bytes that recovery already read");
-        self.overwrite(&[&bytes], from).map_err(WalError::io("write", &self.active().path))
+        let mut written = active.file.write_at(&[&bytes], from);
+        if written.as_ref().is_err_and(is_disk_full) {
+            // On a copy-on-write file system, each sync frees the blocks that its piece has replaced.
+            let piece = (self.options.segment_bytes / 32) as usize;
+            written = bytes
+                .chunks(piece)
+                .zip((from..).step_by(piece))
+                .try_for_each(|(bytes, at)| self.overwrite(&[bytes], at).and_then(|()| self.active().file.sync_data()));
+        }
+        written.map_err(WalError::io("write", &self.active().path))
     }
 
     /// Appends and syncs the first batch of a new epoch, which permanently invalidates any data after the end of the

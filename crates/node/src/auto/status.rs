@@ -370,9 +370,11 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>
     findings.sort_by(|one, other| one.text.cmp(&other.text));
     let (up, total) = (voters.len() - findings.len(), voters.len());
     findings.extend(problems);
-    let has_fault = |it: &Finding| {
-        it.condition()
-            .is_none_or(|it| it.row().is_unreliable || [Condition::DiskSlow, Condition::OlderProblem].contains(&it))
+    // A member that only refuses puts still votes, and commits deletes.
+    let has_fault = |it: &Finding| match it.condition() {
+        Some(Condition::DiskFull | Condition::DiskFullAlone) => false,
+        Some(Condition::DiskSlow | Condition::OlderProblem) | None => true,
+        Some(other) => other.row().is_unreliable,
     };
     let is_impaired = |voter: &&&Listed| {
         holders.clone().any(|it| it.member_id == voter.id && !it.is_lost && it.problems().iter().any(has_fault))

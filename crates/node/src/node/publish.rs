@@ -84,7 +84,8 @@ impl Node {
             reserve_bytes: self.space.account.budget.reserve(),
             voters_quota: self.space.voters_quota,
             is_disk_slow: self.disks.is_slow(),
-            is_disk_hung: u64::from(self.disks.own().latency_ms) >= self.config.request_timeout_ms(),
+            is_disk_hung: u64::from(self.disks.own().latency_ms) >= self.config.request_timeout_ms()
+                && !self.space.account.is_log_blocked(),
             drops_backup: self.as_leader.drops.backup && self.leads(),
             drops_compaction: self.as_leader.drops.compaction && self.leads(),
         }

@@ -106,6 +106,11 @@ impl Node {
         self.disks.is_full
     }
 
+    /// Returns why this member rejects writes that its write-ahead log has no space for.
+    pub(crate) fn log_rejection(&self) -> Rejection {
+        if self.space.own.is_behind { Rejection::Behind } else { Rejection::NoSpace }
+    }
+
     /// Reports the free space above the reserve on the write-ahead log's disk, and whether the store's disk is nearly
     /// full. If it is, the node reclaims space that it would otherwise leave.
     pub fn set_disk_space(&mut self, wal_spare_bytes: i64, is_low: bool) {
@@ -136,6 +141,7 @@ impl Node {
 
     /// Brings the account up to date with the store, and passes its limits to the background work.
     pub(super) fn update_room(&mut self) {
+        let is_blocked = self.space.account.is_log_blocked() && !self.leads() && self.others_have_room();
         let (account, store, index) = (&mut self.space.account, self.state.store(), self.state.applied_index());
         account.update(store.log().usage(), self.state.leased_tombstone_bytes(), store.compacted());
         let retired_bytes = store.log().retired_bytes();
@@ -148,7 +154,8 @@ impl Node {
             account.snapshot_need.set(0);
         }
         let room = account.room();
-        let is_behind = self.space.declined.is_some() || room.snapshot_lacks_bytes > 0 && !self.health.is_fenced();
+        let is_behind =
+            is_blocked || self.space.declined.is_some() || room.snapshot_lacks_bytes > 0 && !self.health.is_fenced();
         self.space.own = Room { index, is_behind, quota_bytes: self.config.quota_bytes, ..room };
         self.disks.is_full = room.put_bytes == 0 || is_behind;
         self.checkpoints.set_interval_max(account.checkpoint_interval());

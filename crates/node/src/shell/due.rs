@@ -9,9 +9,6 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The additional interval on an idle member whose disk has space.
 const DISK_CHECK_SLACK: Duration = Duration::from_secs(3);
 
-/// Log bytes after which the disk space is checked without waiting for the interval.
-const DISK_CHECK_BYTES: u64 = 4 << 20;
-
 pub(super) struct Due {
     tick: Duration,
     /// How long the tick may wait for another reason to step.
@@ -62,10 +59,10 @@ impl Due {
         Some(late)
     }
 
-    pub(super) fn disk_check_due(&mut self, now: Duration) -> bool {
+    pub(super) fn disk_check_due(&mut self, now: Duration, logged_bytes_max: u64) -> bool {
         let is_idle = self.logged_bytes == 0 && !self.tick_slack.is_zero();
         let slack = if is_idle { DISK_CHECK_SLACK } else { Duration::ZERO };
-        let disk_check_due = now >= self.disk_check + slack || self.logged_bytes >= DISK_CHECK_BYTES;
+        let disk_check_due = now >= self.disk_check + slack || self.logged_bytes >= logged_bytes_max;
         if disk_check_due {
             (self.disk_check, self.logged_bytes) = (now + DISK_CHECK_INTERVAL, 0);
         }

@@ -219,10 +219,8 @@ impl LogWriter {
         if let count @ 1.. = std::mem::take(&mut self.unhurried_segments) {
             self.spares = count.clamp(self.spares.saturating_sub(1), SPARES_MAX);
         }
-        let mut released = self.wal.release_keeping(index, self.spares);
-        if space.sheds_spares.swap(false, Ordering::AcqRel) {
-            released = released.and_then(|()| self.wal.trim_spares(0));
-        }
+        let released = self.wal.release_keeping(index, self.spares);
+        let released = released.and_then(|()| self.wal.limit_files(space.files_max.load(Ordering::Acquire)));
         self.find_space(space);
         match released {
             // The member keeps serving reads after the log has failed.

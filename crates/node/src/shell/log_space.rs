@@ -27,8 +27,8 @@ pub struct LogSpace {
     spares: AtomicU64,
     /// A write is waiting for space, so any that the log seems to have is of no use.
     pub(super) is_waiting: AtomicBool,
-    /// Makes the next release remove the spare segments.
-    pub(super) sheds_spares: AtomicBool,
+    /// A release removes the spare segments that take the log beyond this many files.
+    pub(super) files_max: AtomicU64,
 }
 
 impl LogSpace {
@@ -40,7 +40,7 @@ impl LogSpace {
             next: AtomicU64::new(wal.next_segment_capacity()),
             spares: AtomicU64::new(wal.spare_bytes()),
             is_waiting: AtomicBool::new(false),
-            sheds_spares: AtomicBool::new(false),
+            files_max: AtomicU64::new(u64::MAX),
         }
     }
 

@@ -107,7 +107,7 @@ impl Stepper {
         events.insert(0, Event::Tick { now_ms: env.now_ms() });
         let bytes = proposed_bytes(&events);
         if bytes > 0 && !env.has_log_space(bytes) {
-            reject_proposals(&mut events, env);
+            reject_proposals(&mut events, self.node.log_rejection(), env);
         }
         let mut effects = Effects::default();
         self.node.begin(&mut events, &mut effects)?;
@@ -158,7 +158,8 @@ impl Stepper {
             }
         }
         let is_urgent = late.is_some() && self.node.account().is_changing(env.now_ms());
-        if !self.is_measuring && (self.due.disk_check_due(now) || is_urgent) {
+        if !self.is_measuring && (self.due.disk_check_due(now, self.node.account().budget.wal_segment / 4) || is_urgent)
+        {
             self.node.account().measuring();
             self.is_measuring = env.work(Job::MeasureDisk);
             env.find_log_space();
@@ -190,11 +191,11 @@ impl Stepper {
         }
         // Drop the previous state only now, so that freeing its memory does not delay the replies.
         drop(before);
-        if effects.jobs.iter().any(|job| matches!(job, Job::ReleaseSpace { .. }))
-            && let Some(space) = env.log_space()
-        {
-            space.sheds_spares.store(true, Ordering::Release);
-            effects.release_wal.get_or_insert(0);
+        if let Some(space) = env.log_space() {
+            let files_max = self.node.account().log_files_max();
+            if files_max < space.files_max.swap(files_max, Ordering::AcqRel) {
+                effects.release_wal.get_or_insert(0);
+            }
         }
         let released = effects.release_wal.is_none_or(|index| env.release_log(index));
         if !released || !effects.jobs.into_iter().all(|job| env.work(job)) {
@@ -205,11 +206,11 @@ impl Stepper {
 }
 
 /// Rejects the batch's proposals because the log has no space for them.
-fn reject_proposals(events: &mut [Event], env: &mut impl Environment) {
+fn reject_proposals(events: &mut [Event], rejection: Rejection, env: &mut impl Environment) {
     let mut rejected = Vec::new();
     for event in events {
         if let Event::Propose(proposals) | Event::ProposeFor(proposals, _) = event {
-            let reject = |ticket| (ticket, Reply::Rejected(Rejection::NoSpace));
+            let reject = |ticket| (ticket, Reply::Rejected(rejection));
             rejected.extend(proposals.drain(..).map(|proposal| reject(proposal.ticket)));
         }
     }

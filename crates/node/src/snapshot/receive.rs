@@ -159,8 +159,14 @@ impl SnapshotReceiver {
             Some(offer) => sink.reuse(&self.place, offer),
             None => sink.write(&self.place, &piece.data),
         };
-        if written.is_err() {
+        if let Err(error) = &written {
+            let rest: u64 = sink.header.files.iter().skip(sink.at.file as usize).map(|file| file.bytes).sum();
             self.in_progress = None;
+            // The free space does not show every quota.
+            if matches!(error, SnapshotError::Io { error, .. } if cetera_storage::vfs::is_disk_full(error)) {
+                let free = self.place.vfs.free_bytes(&self.place.member).unwrap_or(0);
+                self.place.need.set(free.saturating_add(self.place.budget.for_snapshot(rest)));
+            }
         }
         written
     }

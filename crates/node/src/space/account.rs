@@ -160,6 +160,22 @@ impl Account {
         new_files.saturating_add_signed(unused).saturating_sub(segment / 8)
     }
 
+    /// Returns the number of files beyond which the write-ahead log keeps no spares.
+    pub(crate) fn log_files_max(&self) -> u64 {
+        if self.has_made_room {
+            0
+        } else if self.put_room() < self.budget.base / 2 {
+            self.budget.log_files()
+        } else {
+            u64::MAX
+        }
+    }
+
+    /// Returns whether the write-ahead log cannot grow, and has no room for puts in its files.
+    pub(crate) fn is_log_blocked(&self) -> bool {
+        !self.log.1 && self.log_room() == 0
+    }
+
     fn put_room(&self) -> u64 {
         let of_log = if self.is_log_volume_exhausted() || self.owes_checkpoint { 0 } else { self.log_room() };
         let of_store = (self.free() + self.loan).saturating_sub(self.budget.reserve());

@@ -115,12 +115,13 @@ impl Admission {
 
     /// Returns whether a follower can store entries that its leader has admitted.
     pub(crate) fn holds(&self, entries: Footprint) -> bool {
-        entries.bytes() <= self.entry || entries.growth == 0 && entries.tombstones <= self.delete
+        entries.bytes() + entries.growth <= self.entry || entries.growth == 0 && entries.tombstones <= self.delete
     }
 
     fn spend(&mut self, bytes: u64, tombstones: u64) {
         self.put = self.put.saturating_sub(bytes);
-        self.entry = self.entry.saturating_sub(bytes);
+        // Until the next checkpoint, a put is also in the write-ahead log.
+        self.entry = self.entry.saturating_sub(2 * bytes - tombstones);
         self.delete = self.delete.saturating_sub(tombstones);
     }
 }

@@ -88,6 +88,12 @@ impl Budget {
         room.clamp(self.store_segment / 256, self.store_segment / 2)
     }
 
+    /// Returns the files that the write-ahead log cycles through on a tight volume. They hold a segment's worth for
+    /// lagging members and the entries since the checkpoint, and the next one is prepared half a segment ahead.
+    pub(super) fn log_files(&self) -> u64 {
+        2 + (self.checkpoint_interval(0) + self.wal_segment / 2).div_ceil(self.wal_segment)
+    }
+
     /// Returns the most log between checkpoints. Neither the log nor the index may outgrow the `room` for puts.
     pub(super) fn checkpoint_interval(&self, room: u64) -> u64 {
         (room / 2).max((self.checkpoints / 2).clamp(self.wal_segment / 4, 2 * self.wal_segment))

@@ -41,6 +41,8 @@ pub(super) struct Log {
     queued_at: Mutex<Option<Instant>>,
     prepare: mpsc::Sender<ShellJob>,
     wake: Condvar,
+    /// The earliest time for the next [`Log::probe_space`].
+    probe_at: Mutex<Instant>,
     /// Set once a log that failed on a full disk could be opened again.
     pub(super) can_reopen: AtomicBool,
     /// Tells the log thread to exit. Set under the `queue` lock.
@@ -60,6 +62,7 @@ impl Log {
             queued_at: Mutex::default(),
             prepare,
             wake: Condvar::new(),
+            probe_at: Mutex::new(Instant::now()),
             can_reopen: AtomicBool::new(false),
             ended: AtomicBool::new(false),
         }
@@ -148,6 +151,16 @@ impl Log {
                 return self.can_reopen.store(true, Ordering::Relaxed);
             }
         }
+    }
+
+    /// Returns whether a test file can be written and synced. The test is repeated only after a pause.
+    pub(super) fn probe_space(&self) -> bool {
+        let mut probe_at = lock(&self.probe_at);
+        if Instant::now() < *probe_at {
+            return false;
+        }
+        *probe_at = Instant::now() + PROBE_INTERVAL;
+        lock(&self.writer).probe_space()
     }
 
     /// Has the jobs thread call [`Log::find_space`] if the log is full.

@@ -25,7 +25,7 @@ pub fn fill(vfs: &dyn Vfs, dir: &Path, bytes: u64, seed: u64) -> io::Result<()> 
         file.write_at(&[&data[..piece.min(bytes - at) as usize]], at)?;
         file.write_out(at, piece);
     }
-    Ok(())
+    if start < bytes { file.sync_data().and_then(|()| vfs.sync_dir(dir)) } else { Ok(()) }
 }
 
 /// Shortens the ballast to at most `bytes`.

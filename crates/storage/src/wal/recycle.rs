@@ -44,8 +44,13 @@ impl Wal {
         Ok(())
     }
 
-    /// Removes all but `count` of the files that await reuse.
-    pub fn trim_spares(&mut self, count: usize) -> Result<(), WalError> {
+    /// Removes files that await reuse while the log has more than `count` files.
+    pub fn limit_files(&mut self, count: u64) -> Result<(), WalError> {
+        let needed = self.segments.len() + usize::from(self.ready.is_some() || self.preparing);
+        self.trim_spares((count as usize).saturating_sub(needed))
+    }
+
+    fn trim_spares(&mut self, count: usize) -> Result<(), WalError> {
         while self.spares.len() > count
             && let Some(Spare { path, .. }) = self.spares.pop()
         {
