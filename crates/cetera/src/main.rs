@@ -38,6 +38,7 @@ fn main() {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     name_service::use_built_in_sources();
     cetera_server::memory::set_purge(|force| mi_collect(force));
+    cetera_proxy::grpc::set_default_memory_limit(cetera_server::memory::cgroup_limit);
     cetera_config::set_commit(env!("CETERA_COMMIT"));
     let mut args: Vec<OsString> = std::env::args_os().collect();
     let called = if args.is_empty() { OsString::new() } else { args.remove(0) };

@@ -9,6 +9,7 @@ mod call;
 mod caller;
 mod deadline;
 mod flags;
+mod ledger;
 mod members;
 mod message;
 mod namespace;
@@ -41,6 +42,7 @@ use admission::Admission;
 pub use admission::Limits;
 use caller::Route;
 pub(crate) use flags::COMMAND;
+pub use flags::set_default_memory_limit;
 use members::Members;
 use message::Body;
 pub use pages::http_paths;
@@ -199,12 +201,13 @@ impl Proxy {
     ) -> Response<Body> {
         let kinds = request.headers().get_all("content-type");
         if serving == Serving::Pages || !kinds.iter().any(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
-            return self.pages.answer(request.uri().path()).await;
+            return Box::pin(self.pages.answer(request.uri().path())).await;
         }
         COUNTS.calls.fetch_add(1, Ordering::Relaxed);
         if self.options.log_calls {
             say!(Info, "gRPC call", "method" = request.uri().path());
         }
-        call::serve(self, route, admission, request).await
+        // Without the box, every stream would hold this large future from its arrival until its response is read.
+        Box::pin(call::serve(self, route, admission, request)).await
     }
 }

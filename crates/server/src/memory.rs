@@ -46,6 +46,11 @@ fn resolve(limit: MemoryLimit) -> (Option<usize>, String) {
     }
 }
 
+/// Returns the memory limit of the process's cgroup.
+pub fn cgroup_limit() -> Option<usize> {
+    resolve(MemoryLimit::Auto).0
+}
+
 /// Returns the limit, or else the size of the machine's memory.
 pub(crate) fn available_bytes(limit: MemoryLimit) -> usize {
     resolve(limit).0.or_else(installed_bytes).unwrap_or(usize::MAX)

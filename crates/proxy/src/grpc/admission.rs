@@ -1,7 +1,10 @@
-//! Bounds the memory of the large responses that are being relayed.
+//! Bounds the memory of the requests and responses that are being relayed.
 //!
 //! A large response needs a [`Charge`]. While requests wait for one, the proxy ends the RPCs whose clients hold a
 //! charge but have stopped reading.
+//!
+//! Requests and unsent data are only counted. While their totals are used up, the proxy rejects the RPCs of the
+//! connections that hold them, and closes those that read nothing.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,15 +12,25 @@ use std::time::Duration;
 
 use cetera_etcd::Code;
 use cetera_etcd::raw::Status;
+use cetera_proto::cause::RESPONSE_TOO_LARGE;
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+
+use super::ledger::Account;
 
 /// The flow control window of a stream to a member, which is the most that a member sends ahead of a slow client.
 pub(super) const WINDOW_BYTES: u32 = 512 << 10;
 /// How long a request waits for a charge. It spans several evictions of stalled clients.
 const WAIT_MAX: Duration = Duration::from_secs(30);
+/// The memory limit that the default sizes fit, with room for copies and the allocator.
+const DEFAULTS_FIT_BYTES: usize = 1 << 30;
 
-/// Limits on the memory for responses.
+/// Reduces a default size in proportion to a memory limit.
+pub(super) fn scaled(default: usize, memory_bytes: usize) -> usize {
+    (default as u64 * memory_bytes.min(DEFAULTS_FIT_BYTES) as u64).div_ceil(DEFAULTS_FIT_BYTES as u64) as usize
+}
+
+/// Limits on the memory for requests and responses.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// The total for large responses. Each counts with its size, up to one flow control window.
@@ -33,6 +46,30 @@ pub struct Limits {
     /// The number of evicted RPCs whose last data, up to 128 KiB each, may wait for the client. HTTP/2 cannot take that
     /// data back, so further evictions close the client's connection.
     pub evicted_rpcs: u32,
+    /// The total for open RPCs and their requests.
+    pub request_bytes: usize,
+    /// The total for data that waits for clients to read it.
+    pub unsent_bytes: usize,
+    /// The largest response that is buffered to remove the namespace.
+    pub buffered_response_bytes: usize,
+}
+
+impl Limits {
+    /// Returns the limits for a process that may use `memory_bytes`.
+    pub fn within(memory_bytes: usize) -> Limits {
+        let (defaults, scale) = (Limits::default(), |default: u32| scaled(default as usize, memory_bytes) as u32);
+        Limits {
+            relayed_bytes: scale(defaults.relayed_bytes),
+            connection_bytes: scale(defaults.connection_bytes),
+            waiting_bytes: scale(defaults.waiting_bytes),
+            buffered_bytes: scale(defaults.buffered_bytes),
+            stall_timeout: defaults.stall_timeout,
+            evicted_rpcs: scale(defaults.evicted_rpcs),
+            request_bytes: memory_bytes / 8,
+            unsent_bytes: memory_bytes / 8,
+            buffered_response_bytes: memory_bytes / 8,
+        }
+    }
 }
 
 impl Default for Limits {
@@ -45,6 +82,9 @@ impl Default for Limits {
             buffered_bytes: 64 << 20,
             stall_timeout: Duration::from_secs(5),
             evicted_rpcs: 256,
+            request_bytes: usize::MAX,
+            unsent_bytes: DEFAULTS_FIT_BYTES / 8,
+            buffered_response_bytes: usize::MAX,
         }
     }
 }
@@ -52,6 +92,9 @@ impl Default for Limits {
 /// The memory that one client connection draws on.
 pub(super) struct Admission {
     pub(super) stall_timeout: Duration,
+    pub(super) requests: Arc<Account>,
+    pub(super) unsent: Arc<Account>,
+    buffered_response_bytes: usize,
     connection: Arc<Budget>,
     /// Held while waiting for `relayed`, so that connections take turns.
     turn: Mutex<()>,
@@ -69,6 +112,9 @@ impl Admission {
     pub(super) fn new(limits: &Limits) -> Admission {
         Admission {
             stall_timeout: limits.stall_timeout,
+            requests: Account::new(limits.request_bytes),
+            unsent: Account::new(limits.unsent_bytes),
+            buffered_response_bytes: limits.buffered_response_bytes,
             connection: Budget::new(limits.connection_bytes),
             turn: Mutex::new(()),
             must_close: Notify::new(),
@@ -83,6 +129,9 @@ impl Admission {
     pub(super) fn for_connection(&self) -> Admission {
         Admission {
             stall_timeout: self.stall_timeout,
+            requests: self.requests.for_connection(),
+            unsent: self.unsent.for_connection(),
+            buffered_response_bytes: self.buffered_response_bytes,
             connection: Budget::new(self.connection.capacity),
             turn: Mutex::new(()),
             must_close: Notify::new(),
@@ -103,7 +152,16 @@ impl Admission {
 
     /// Waits until the connection must be closed to free its memory.
     pub(super) async fn must_close(&self) {
-        self.must_close.notified().await;
+        loop {
+            let before = self.unsent.progress_under_pressure();
+            tokio::select! {
+                () = self.must_close.notified() => return,
+                () = sleep(self.stall_timeout) => {}
+            }
+            if before.is_some() && before == self.unsent.progress_under_pressure() {
+                return;
+            }
+        }
     }
 
     /// Admits a response of `len` bytes if there is room now.
@@ -124,6 +182,13 @@ impl Admission {
 
     /// Waits for room to buffer `len` bytes.
     pub(super) async fn admit_buffer(&self, len: usize) -> Result<Charge, Status> {
+        if len > self.buffered_response_bytes {
+            let text = format!(
+                "{RESPONSE_TOO_LARGE} ({len} vs. {}); raise the proxy's --memory-limit",
+                self.buffered_response_bytes
+            );
+            return Err(Status::new(Code::ResourceExhausted, text));
+        }
         Ok(Charge(vec![self.buffered.take(len).await?]))
     }
 
@@ -146,6 +211,10 @@ impl Charge {
 
 fn cost(len: usize) -> usize {
     len.min(WINDOW_BYTES as usize)
+}
+
+pub(super) fn exhausted() -> Status {
+    Status::new(Code::Unavailable, "grpc-proxy: too many requests or unread responses for its memory; retry later")
 }
 
 fn overloaded() -> Status {

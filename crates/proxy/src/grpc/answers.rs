@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
 use super::admission::Admission;
+use super::ledger::Account;
 use super::message::{Body, framed, head, status};
 
 /// How long a client gets to notice its own deadline. grpc-go reports trailers in mid-message as an unexpected EOF.
@@ -36,6 +37,7 @@ pub(super) struct ResponseWriter {
     /// Bounded by `room`.
     queue: mpsc::UnboundedSender<Queued>,
     room: Arc<Semaphore>,
+    unsent: Arc<Account>,
     stall_timeout: Duration,
     is_evicted: AtomicBool,
 }
@@ -49,6 +51,7 @@ where
     let answers = Arc::new(ResponseWriter {
         queue,
         room: Arc::new(Semaphore::new(QUEUED_BYTES)),
+        unsent: Arc::clone(&admission.unsent),
         stall_timeout: admission.stall_timeout,
         is_evicted: AtomicBool::new(false),
     });
@@ -83,7 +86,7 @@ impl ResponseWriter {
             let permit = self.reserve(piece.len(), &is_memory_wanted).await?;
             // A slice would keep all of `data` in memory after an eviction.
             let piece = if piece.len() == data.len() { data.clone() } else { Bytes::copy_from_slice(piece) };
-            let queued = self.queue.send((Frame::data(piece), Some(permit)));
+            let queued = self.queue.send((Frame::data(self.unsent.track(piece, 0)), Some(permit)));
             queued.map_err(|_| Status::new(Code::Canceled, "context canceled"))?;
         }
         Ok(())

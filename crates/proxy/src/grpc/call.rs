@@ -8,11 +8,11 @@ use cetera_proto::services::{Kind, MethodId, method};
 use http::Request;
 use hyper::body::Incoming;
 
-use super::admission::Admission;
+use super::admission::{Admission, exhausted};
 use super::answers::{self, ResponseWriter};
 use super::caller::{Caller, Retry, Route};
 use super::deadline::Deadline;
-use super::message::{Body, Payload, Requests, answer};
+use super::message::{Body, Payload, Requests, answer, refusal};
 use super::relay::{Relay, Started};
 use super::{Proxy, namespace, renew, watch};
 
@@ -26,16 +26,21 @@ pub(super) async fn serve(
 ) -> Response {
     let Some(method) = method(request.uri().path()) else {
         let text = format!("unknown method {}", request.uri().path());
-        return answer::<Payload>(Err(Status::new(Code::Unimplemented, text)));
+        return refusal(Status::new(Code::Unimplemented, text));
     };
+    if admission.requests.refuses(0) || admission.unsent.refuses(0) {
+        return refusal(exhausted());
+    }
     let (head, body) = request.into_parts();
-    let (caller, mut requests) = (Caller::new(route, &head.headers), Requests::new(&head.headers, body));
+    let caller = Caller::new(route, &head.headers);
+    let mut requests = Requests::new(&head.headers, body, Arc::clone(&admission.requests));
     let deadline = match Deadline::of(method, &head.headers) {
         Ok(deadline) => deadline,
-        Err(status) => return answer::<Payload>(Err(status)),
+        Err(status) => return refusal(status),
     };
     if method.id == MethodId::MemberList && proxy.members.is_advertised() {
-        return answer(async { proxy.members.list(&caller, &requests.only().await?).await }.await);
+        let list = async { proxy.members.list(&caller, &requests.only().await?).await }.await;
+        return list.map_or_else(refusal, |list| answer(&list, &admission.unsent));
     }
     let relay = Relay {
         proxy,
@@ -47,11 +52,11 @@ pub(super) async fn serve(
     };
     if method.kind == Kind::Unary {
         return match async { relay.start(requests.only().await?).await }.await {
-            Ok(Started::Small(response)) => answer(Ok(response)),
+            Ok(Started::Small(response)) => answer(&response, &admission.unsent),
             Ok(Started::Large(large)) => {
                 answers::spawn(admission, |answers| async move { relay.finish(large, &answers).await })
             }
-            Err(status) => answer::<Payload>(Err(status)),
+            Err(status) => refusal(status),
         };
     }
     answers::spawn(admission, |answers| async move {

@@ -1,25 +1,35 @@
 //! Defines the `grpc-proxy` command and its flags.
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use cetera_args::exit::Exit;
 use cetera_args::{Command, Flag, Invocation, Values};
 use cetera_discovery::srv::Target;
 use cetera_etcd::Client;
-use cetera_formats::Url;
+use cetera_formats::{Size, Url};
 use cetera_log::{Format, Level, configure};
 use cetera_net::bind::{explain, listen};
 use cetera_net::socket::{Accepting, Listener};
 use cetera_tls::{Generated, Port, Settings, Tls};
 
 use super::admission::WINDOW_BYTES;
-use super::{GrpcProxy, Limits, Options};
+use super::{GrpcProxy, Limits, Options, watch};
 use crate::discover::Discovery;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of both keepalive timeouts. As in Go's gRPC, a timeout of zero selects it.
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
+/// The smallest `--memory-limit`, as for a member.
+const MEMORY_MIN: Size = Size(64 << 20);
+
+static DEFAULT_MEMORY_LIMIT: OnceLock<fn() -> Option<usize>> = OnceLock::new();
+
+/// Registers the function that finds the memory limit if `--memory-limit` is not set.
+pub fn set_default_memory_limit(find: fn() -> Option<usize>) {
+    DEFAULT_MEMORY_LIMIT.get_or_init(|| find);
+}
 
 pub(crate) const COMMAND: Command = Command {
     usage: "grpc-proxy <subcommand>",
@@ -82,6 +92,7 @@ const FLAGS: &[Flag] = &[
     Flag::bool("experimental-enable-grpc-logging", "log every RPC"),
     Flag::bool("debug", "enable debug logging"),
     Flag::uint("max-concurrent-streams", "4294967295", "maximum concurrent streams per client connection"),
+    Flag::text("memory-limit", "", "memory to stay within, such as 512MiB (0 for none; the cgroup's limit by default)"),
 ];
 
 const NO_EFFECT: &str = "accepted for etcd compatibility; has no effect";
@@ -94,7 +105,12 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
     for flag in flags.all().filter(|flag| flag.usage == NO_EFFECT && flags.changed(flag.name)) {
         say!(Warn, "flag has no effect", "flag" = flag.name);
     }
-    let options = options(&flags).map_err(Exit::error)?;
+    let mut options = options(&flags).map_err(Exit::error)?;
+    if let Some(bytes) = memory_limit(flags.text("memory-limit")).map_err(Exit::error)? {
+        say!(Info, "configured the memory limit", "limit" = Size(bytes).to_string());
+        options.limits = Limits::within(bytes);
+        watch::limit_memory(bytes);
+    }
     let to_clients = tls_to_clients(&flags).map_err(Exit::error)?;
     let to_members = tls_to_members(&flags).map_err(Exit::error)?;
     cetera_formats::check_url_passwords(flags.text("endpoints")).map_err(Exit::error)?;
@@ -168,6 +184,15 @@ fn options(flags: &Values) -> Result<Options, String> {
         sync_every: flags.duration("endpoints-auto-sync-interval"),
         limits: Limits::default(),
     })
+}
+
+fn memory_limit(text: &str) -> Result<Option<usize>, String> {
+    match Size::parse(text) {
+        _ if text.is_empty() => Ok(DEFAULT_MEMORY_LIMIT.get().and_then(|find| find())),
+        Some(Size(0)) => Ok(None),
+        Some(Size(bytes)) if bytes >= MEMORY_MIN.0 => Ok(Some(bytes)),
+        _ => Err(format!("--memory-limit: {text:?} is invalid; set a size of at least {MEMORY_MIN}, or 0 for none")),
+    }
 }
 
 /// Converts `--dial-keepalive-time`, where zero disables pings, to the client's interval.

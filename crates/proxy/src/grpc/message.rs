@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cetera_etcd::Code;
@@ -15,6 +16,12 @@ use hyper::body::Incoming;
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, skip_field};
 
+use super::admission::exhausted;
+use super::ledger::{Account, Entry};
+
+/// The approximate memory of an RPC that is being forwarded, and of one that only waits for its client to read.
+const OPEN_RPC_BYTES: usize = 24 << 10;
+const ENDED_RPC_BYTES: usize = 2 << 10;
 /// The default limit of Go's gRPC servers.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 
@@ -58,21 +65,36 @@ pub(super) struct Requests {
     body: Incoming,
     assembler: Assembler,
     waiting: VecDeque<Bytes>,
+    account: Arc<Account>,
+    /// Covers the RPC and its latest request.
+    entry: Entry,
+    has_delivered: bool,
 }
 
 impl Requests {
-    pub(super) fn new(headers: &HeaderMap, body: Incoming) -> Requests {
+    pub(super) fn new(headers: &HeaderMap, body: Incoming, account: Arc<Account>) -> Requests {
         let encoding = headers.get("grpc-encoding").and_then(|encoding| encoding.to_str().ok()).map(Box::from);
-        Requests { body, assembler: Assembler::new(REQUEST_BYTES_MAX, encoding), waiting: VecDeque::new() }
+        Requests {
+            body,
+            assembler: Assembler::new(REQUEST_BYTES_MAX, encoding),
+            waiting: VecDeque::new(),
+            entry: account.enter(OPEN_RPC_BYTES),
+            account,
+            has_delivered: false,
+        }
     }
 
     /// Returns the next request, or `None` at the end of the stream. Cancel safe.
     pub(super) async fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
         loop {
             if let Some(message) = self.waiting.pop_front() {
+                self.has_delivered = true;
                 let malformed =
                     |error| Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"));
                 return M::decode(message).map(Some).map_err(malformed);
+            }
+            if std::mem::take(&mut self.has_delivered) {
+                self.entry = self.account.enter(OPEN_RPC_BYTES);
             }
             match self.body.frame().await {
                 None if self.assembler.is_between_messages() => return Ok(None),
@@ -80,6 +102,11 @@ impl Requests {
                 Some(Err(_gone)) => return Err(Status::new(Code::Canceled, "context canceled")),
                 Some(Ok(frame)) => {
                     let data = frame.into_data().unwrap_or_default();
+                    // A small request, such as a renewal, does not end an open stream.
+                    if self.entry.bytes > 2 * OPEN_RPC_BYTES && self.account.refuses(0) {
+                        return Err(exhausted());
+                    }
+                    self.entry.grow(data.len());
                     let refused = |FrameError { code, message }: FrameError| Status::new(code, message);
                     self.assembler.push(data, |message| self.waiting.push_back(message)).map_err(refused)?;
                 }
@@ -108,19 +135,17 @@ pub(super) fn head(body: Body) -> Response<Body> {
     response
 }
 
-/// Builds a unary response.
-pub(super) fn answer<M: Message>(answer: Result<M, Status>) -> Response<Body> {
-    match answer {
-        Ok(message) => {
-            let trailers = std::future::ready(Some(Ok(status(&Ok(())))));
-            head(Full::new(framed(&message)).with_trailers(trailers).boxed_unsync())
-        }
-        Err(refused) => {
-            let mut response = head(Empty::new().boxed_unsync());
-            response.headers_mut().extend(status(&Err(refused)));
-            response
-        }
-    }
+/// Builds a unary response, which counts toward `unsent` until the client has read it.
+pub(super) fn answer(message: &impl Message, unsent: &Arc<Account>) -> Response<Body> {
+    let trailers = std::future::ready(Some(Ok(status(&Ok(())))));
+    head(Full::new(unsent.track(framed(message), ENDED_RPC_BYTES)).with_trailers(trailers).boxed_unsync())
+}
+
+/// Builds a response that has only an error.
+pub(super) fn refusal(error: Status) -> Response<Body> {
+    let mut response = head(Empty::new().boxed_unsync());
+    response.headers_mut().extend(status(&Err(error)));
+    response
 }
 
 pub(super) fn status(end: &Result<(), Status>) -> HeaderMap {

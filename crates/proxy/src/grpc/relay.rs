@@ -14,7 +14,7 @@ use cetera_etcd::{Client, Code};
 use cetera_proto::grpc::prefix;
 use cetera_proto::services::MethodId;
 
-use super::admission::{Admission, Charge};
+use super::admission::{Admission, Charge, exhausted};
 use super::answers::ResponseWriter;
 use super::caller::{Caller, Retry};
 use super::deadline::Deadline;
@@ -23,12 +23,15 @@ use super::pool::Member;
 use super::remeasure::Remeasured;
 use super::{Proxy, namespace};
 
+/// The largest response that is never dropped, such as the confirmation of a write.
+const TINY_BYTES: usize = 4 << 10;
 /// The largest response that needs no charge. It is no more than an open stream may buffer anyway.
 const SMALL_BYTES: usize = 32 << 10;
 /// The largest Range response that is buffered to remove a namespace. Typical pages of a list are read only once.
 const BUFFERED_RANGE_BYTES: usize = 4 << 20;
 /// Why the response to a write found no room.
 const CROWDED: &str = "too many large responses are in flight";
+const OVERSIZED: &str = "removing its namespace needs a higher --memory-limit";
 
 pub(super) struct Relay {
     pub(super) proxy: Arc<Proxy>,
@@ -86,6 +89,9 @@ impl Relay {
                     }
                     (Outcome::Postponed, _) => reserved = Some(self.admission.admit().await?),
                     (Outcome::Rejected(status), _) if self.retry == Retry::Read => return Err(status),
+                    (Outcome::Rejected(status), _) if status.code == Code::ResourceExhausted => {
+                        return Err(dropped(OVERSIZED));
+                    }
                     (Outcome::Rejected(_), _) => return Err(dropped(CROWDED)),
                 }
             }
@@ -99,6 +105,9 @@ impl Relay {
         let mut parts = client.call_in_parts_raw(self.method, RetryPolicy::No, request).await?;
         let missing = || Status::new(Code::DataLoss, "the server ended the RPC without a response");
         let len = parts.remaining().ok_or_else(missing)?;
+        if len > TINY_BYTES && self.admission.unsent.refuses(0) {
+            return Ok(Outcome::Rejected(exhausted()));
+        }
         if len <= SMALL_BYTES {
             let response = collect(&mut parts).await?;
             return end_of_unary(&mut parts).await.map(|()| Outcome::Small(response));

@@ -35,6 +35,12 @@ pub(super) use stream::serve;
 /// The ID in stream-wide responses and failed creations (`clientv3.InvalidWatchID`).
 const NO_ID: i64 = -1;
 
+/// Sizes the buffers of the process's watches for a memory limit. Call it before the first watch.
+pub(super) fn limit_memory(memory_bytes: usize) {
+    fragments::limit_memory(memory_bytes);
+    windows::limit_memory(memory_bytes);
+}
+
 /// Everything that determines a watch's responses, except its start revision.
 #[derive(Eq, Hash, PartialEq)]
 struct Spec {

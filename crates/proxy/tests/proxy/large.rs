@@ -241,3 +241,41 @@ async fn surplus_stalled_watches_are_suspended_and_miss_nothing() {
         assert!(versions.into_iter().eq(1..=12));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_small_responses_count_against_their_own_connection() {
+    let _turn = TURN.lock().await;
+    let server = Server::start().expect("a member");
+    let limits = Limits { unsent_bytes: 100_000, stall_timeout: PATIENCE, ..Limits::default() };
+    let address = proxy(&[server.endpoint()], Options { limits, ..options() }).await;
+    client(address).put("k", vec![7; 90_000]).await.expect("written");
+    let stalled = Client::builder(address.to_string()).stream_window_raw(64 << 10).build().expect("an address");
+    let mut unread = Vec::new();
+    let status = loop {
+        assert!(unread.len() < 100, "the proxy keeps every response");
+        match stalled.call_in_parts_raw(MethodId::Range, RetryPolicy::No, &range("")).await {
+            Ok(parts) => unread.push(parts),
+            Err(status) => break status,
+        }
+    };
+    assert_eq!(status.code, Code::Unavailable);
+    client(address).get("k").await.expect("other clients are served");
+    for parts in unread {
+        messages(parts).await.expect("complete");
+    }
+    stalled.get("k").await.expect("the memory is free again");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_memory_limit_bounds_requests_and_buffered_responses() {
+    let _turn = TURN.lock().await;
+    let (server, _) = filled().await;
+    let options = Options { namespace: "ns/".into(), limits: Limits::within(1 << 20), ..options() };
+    let proxied = client(proxy(&[server.endpoint()], options).await);
+    let status = proxied.call_in_parts_raw(MethodId::Txn, RetryPolicy::No, &txn("")).await.err().expect("too large");
+    assert!(status.message.contains("--memory-limit"), "{status:?}");
+    assert!(read(&proxied, MethodId::Range, &range("")).await[0].len() > 5_000_000, "a range needs no buffer");
+    let long = range(&"k".repeat(500_000));
+    let status = proxied.call_in_parts_raw(MethodId::Range, RetryPolicy::No, &long).await.err().expect("too large");
+    assert_eq!(status.code, Code::Unavailable);
+}

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use cetera_proto::etcdserverpb::WatchResponse;
 use prost::Message as _;
 
+use crate::grpc::admission::scaled;
+
 /// The size of all responses above which unshared watches stop reading ahead, and stalled clients are evicted.
 const TOTAL_BYTES: usize = 64 << 20;
 /// The approximate memory of a response with one event, in addition to its encoded size.
@@ -15,13 +17,20 @@ const RESPONSE_BYTES: usize = 512;
 /// The size of all responses in the process.
 static HELD_BYTES: AtomicUsize = AtomicUsize::new(0);
 
+/// [`TOTAL_BYTES`], or less under a memory limit.
+static LOW_BYTES: AtomicUsize = AtomicUsize::new(TOTAL_BYTES);
+
+pub(super) fn limit_memory(memory_bytes: usize) {
+    LOW_BYTES.store(scaled(TOTAL_BYTES, memory_bytes), Ordering::Relaxed);
+}
+
 pub(super) fn is_memory_low() -> bool {
-    HELD_BYTES.load(Ordering::Relaxed) > TOTAL_BYTES
+    HELD_BYTES.load(Ordering::Relaxed) > LOW_BYTES.load(Ordering::Relaxed)
 }
 
 /// Returns whether replays should wait before they start.
 pub(super) fn is_memory_exhausted() -> bool {
-    HELD_BYTES.load(Ordering::Relaxed) > 2 * TOTAL_BYTES
+    HELD_BYTES.load(Ordering::Relaxed) > 2 * LOW_BYTES.load(Ordering::Relaxed)
 }
 
 /// A complete response: its fragments, in order.

@@ -9,6 +9,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fragments::is_memory_exhausted;
+use crate::grpc::admission::scaled;
 
 /// The number of replays that may start at a time, and of watches that may stay open under backpressure. With full
 /// windows, each group holds 16 MiB of data.
@@ -25,6 +26,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 static REPLAYING: Semaphore = Semaphore::const_new(WATCHES_MAX);
 static PAUSED: Semaphore = Semaphore::const_new(WATCHES_MAX);
+
+pub(super) fn limit_memory(memory_bytes: usize) {
+    for watches in [&REPLAYING, &PAUSED] {
+        watches.forget_permits(watches.available_permits().saturating_sub(scaled(WATCHES_MAX, memory_bytes)));
+    }
+}
 
 /// The right to start a replay, and the time at which it expires. The default holds nothing.
 #[derive(Default)]
