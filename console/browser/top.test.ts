@@ -172,7 +172,7 @@ test("hostile names stay text, and a limit applies to their exact bytes", async 
   await region("Hottest keys").getByText(`/apps/${HOSTILE_SHOWN}/state`).waitFor();
   await button("Limit… /\\xff\\x1b[2J/").click();
   await save({ Size: "1" });
-  await expect(put("app-0", binary, VALUE.repeat(2))).rejects.toThrow("limit exceeded");
+  await expect(put("app-0", binary, VALUE.repeat(200))).rejects.toThrow("limit exceeded");
   await button(`Limit… ${HOSTILE_SHOWN}`).click();
   await save({ "Open watches": "7" });
   await limit(HOSTILE_SHOWN).getByText("0 of 7").waitFor();

@@ -1006,6 +1006,9 @@ pub struct Limit {
     pub reads_per_second: i64,
     #[prost(int64, tag = "7")]
     pub watches: i64,
+    /// Set by the server: whether existing keys may grow a little past `bytes`.
+    #[prost(bool, tag = "8")]
+    pub has_allowance: bool,
 }
 /// A limit with its current usage. A client's usage is that on the member where it is highest.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -417,6 +417,7 @@ impl Member {
     /// Closes the client ports of a removed member so that clients fail over immediately. Unary calls in flight finish
     /// first, because one of them may be the removal.
     fn stop_serving_clients(&mut self) {
+        self.running.handle.usage().leave();
         self.clients.clear();
         let Some(frontends) = self.frontends.take() else { return };
         let grace = Duration::from_millis(self.config.request_timeout_ms());
@@ -456,6 +457,7 @@ impl Member {
     }
 
     fn end(&mut self, grace: Duration) -> Result<(), String> {
+        self.running.handle.usage().leave();
         // Remove the sockets while the data directory is still locked.
         self.clients.clear();
         if let Some(frontends) = self.frontends.take() {

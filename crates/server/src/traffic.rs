@@ -1,5 +1,7 @@
 //! Collects the usage of all members for `cetera top` and `cetera limit list`.
 
+pub(crate) mod watches;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};

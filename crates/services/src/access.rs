@@ -109,6 +109,11 @@ pub trait NodeAccess {
     fn serve_traffic(&self, ticket: Ticket, _call: TrafficCall, _token: Option<&str>) {
         self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
     }
+    /// Asks the other members for their watches, between [`Usage::begin_survey`] and [`Usage::end_survey`]. An empty
+    /// result then arrives as [`Mail::Work`](crate::transport::Mail::Work).
+    fn survey_watches(&self, ticket: Ticket) {
+        self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
+    }
 
     /// Returns whether the frontend keeps an audit log, and so needs to know the user of each call.
     fn is_audited(&self) -> bool {

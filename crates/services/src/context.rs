@@ -32,7 +32,7 @@ use crate::membership::ClusterView;
 use crate::settings::{ResponseSizes, Settings};
 use crate::status::{Code, malformed, malformed_of_stream, ok, other, too_long};
 use crate::transport::{CallId, JobOutput, Outbound, Status};
-use crate::usage::{Access, Meter};
+use crate::usage::Meter;
 
 /// Size of the buffers into which responses and proposals are encoded.
 const ARENA_BYTES: usize = 64 << 10;
@@ -180,11 +180,6 @@ impl<N: NodeAccess> Context<N> {
     pub(crate) fn confirm(&mut self, call: CallId, wait: impl Into<Wait>) {
         self.outbox.reads.push(self.ticket(call));
         self.wait(call, wait);
-    }
-
-    /// Counts a request toward the rates of its client, or rejects it.
-    pub(crate) fn throttle(&self, call: CallId, access: Access) -> Result<(), Status> {
-        self.meter.admit(call, access, &self.published, || self.node.now_ms())
     }
 
     /// Drops the write of a canceled RPC, unless it has been proposed.

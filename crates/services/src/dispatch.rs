@@ -25,13 +25,11 @@ use crate::lock::Lock;
 use crate::maintenance::Maintenance;
 use crate::migration::Migration;
 use crate::permissions::required_permission;
-use crate::raw;
 use crate::service::Service;
 use crate::settings::Settings;
 use crate::status::{Code, Error, other};
 use crate::traffic::{self, Traffic};
 use crate::transport::{CallId, CallMetadata, Inbound, JobOutput, Mail, Outbound, Services, Status};
-use crate::usage::Access;
 use crate::watch::{LOAD_CALL, WatchService};
 
 /// Limits on the input that an RPC may buffer while this member has not applied its token: the number of messages, and
@@ -198,38 +196,14 @@ impl<N: NodeAccess> RpcServices<N> {
 
     fn request(&mut self, call: Call, body: Bytes) {
         let id = call.id;
-        let progress = match self.authorize(&call).map_err(Status::from).and_then(|()| self.meter(&call, &body)) {
-            Ok(()) => with!(self, call.method.service_id, service => service.request(&mut self.cx, call, body)),
-            Err(status) => Err(status),
-        };
+        let progress =
+            match self.authorize(&call).map_err(Status::from).and_then(|()| self.cx.throttle_encoded(&call, &body)) {
+                Ok(()) => with!(self, call.method.service_id, service => service.request(&mut self.cx, call, body)),
+                Err(status) => Err(status),
+            };
         if let Err(status) = progress {
             self.cx.finish(id, status);
         }
-    }
-
-    /// Notes the key of a request and applies its client's limits. The KV service does that itself, after decoding.
-    ///
-    /// Requests that renew or release something, check the health or administer the cluster are never limited.
-    fn meter(&mut self, call: &Call, body: &Bytes) -> Result<(), Status> {
-        use MethodId as M;
-        let (access, has_key) = match call.method.id {
-            M::Lock | M::Campaign => (Access::Write, true),
-            M::LeaseGrant | M::Proclaim | M::Compact => (Access::Write, false),
-            M::Leader | M::Observe | M::Children | M::Folders | M::Changes | M::Search | M::History => {
-                (Access::Read, true)
-            }
-            M::LeaseTimeToLive | M::LeaseLeases => (Access::Read, false),
-            _ => return Ok(()),
-        };
-        if has_key {
-            raw::fields(body.clone(), |number, key| {
-                if number == 1 {
-                    self.cx.meter.touch(call.id, &key, 0, access == Access::Write);
-                }
-                (number != 1).then_some(())
-            });
-        }
-        self.cx.throttle(call.id, access)
     }
 
     fn authorize(&self, call: &Call) -> Result<(), Error> {

@@ -24,8 +24,8 @@ use crate::limits;
 use crate::responses::{Producer, Responses};
 use crate::service::{CallResult, Service};
 use crate::status::unimplemented;
+use crate::throttle::Request;
 use crate::transport::{CallId, JobOutput, Status};
-use crate::usage::Access;
 
 /// Budget for the bytes that reads examine per turn; further reads wait for the next turn. Connections flush between
 /// turns, so responses are sent while they are still in the CPU cache, and a small RPC does not queue behind many large
@@ -193,7 +193,7 @@ type Served = Result<Option<Box<Producer>>, Status>;
 fn put<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> CallResult {
     let request: PutRequest = decode(body.clone())?;
     cx.meter.touch(call.id, &request.key, request.key.len() + request.value.len(), request.lease != 0);
-    cx.throttle(call.id, Access::Write)?;
+    cx.throttle(call, Request::Put)?;
     if let Some(result) = cx.reject_growth(call, quota::put(&request)) {
         return result;
     }
@@ -205,22 +205,15 @@ fn put<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> CallResu
 fn delete_range<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> CallResult {
     let request: DeleteRangeRequest = decode(body.clone())?;
     cx.meter.touch(call.id, &request.key, 0, false);
-    if !is_release(cx, &request) {
-        cx.throttle(call.id, Access::Write)?;
-    }
+    cx.throttle(call, Request::Delete(&request))?;
     validate::delete_range(&request)?;
     cx.propose_for(call, raft_request::DELETE_RANGE, &body, Wait::Delete(call.caller.client, body.clone()))
-}
-
-/// Returns whether a delete is exempt from its client's write rate, because it removes a key. Most clients release a
-/// lock that way.
-fn is_release<N: NodeAccess>(cx: &Context<N>, request: &DeleteRangeRequest) -> bool {
-    cx.published.usage_limits.has_clients() && cx.published.view.totals(&request.key, &request.range_end).keys > 0
 }
 
 /// Handles Compact (KV-18). Space is reclaimed in the background, and a `physical` request waits for that to finish.
 fn compact<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> CallResult {
     let request: CompactionRequest = decode(body.clone())?;
+    cx.throttle(call, Request::Compact(&request))?;
     if request.physical {
         cx.propose_for(call, raft_request::COMPACTION, &body, Wait::Compaction)
     } else {

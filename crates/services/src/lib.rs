@@ -49,6 +49,7 @@ mod settings;
 pub mod status;
 pub mod summary;
 pub mod test_frontend;
+mod throttle;
 mod timeout;
 mod traffic;
 pub mod transport;

@@ -275,7 +275,7 @@ fn with_prefix(summary: RequestSummary, prefix: Bytes) -> RequestSummary {
 }
 
 fn with_limit(summary: RequestSummary, limit: ceterapb::Limit) -> RequestSummary {
-    let ceterapb::Limit { prefix, client, bytes, keys, writes_per_second, reads_per_second, watches } = limit;
+    let ceterapb::Limit { prefix, client, bytes, keys, writes_per_second, reads_per_second, watches, .. } = limit;
     let values = [
         ("max_bytes", bytes),
         ("max_keys", keys),

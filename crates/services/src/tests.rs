@@ -7,6 +7,7 @@ mod canceled;
 mod cluster;
 mod cold;
 mod health;
+mod limits;
 mod line;
 mod maintenance;
 mod range_model;
@@ -46,6 +47,7 @@ use crate::settings::ResponseSizes;
 use crate::status::{Error, ok};
 use crate::test_frontend::MemoryFrontend;
 use crate::transport::{CallId, CallMetadata, Mail, Outbound, PeerIdentity, Services, Status};
+use crate::usage::Usage;
 use crate::watch::WatchService;
 use crate::{ClientCalls, LoginOptions, Logins, NodeAccess, RequestIds, RpcServices, Settings, Tokens, Work, WorkKind};
 
@@ -78,6 +80,7 @@ struct Inner {
     data_dir: DataDir,
     disk: MemoryVfs,
     memory: Arc<Budget>,
+    usage: Arc<Usage>,
     sizes: ResponseSizes,
     revision_times: Arc<RevisionTimes>,
 }
@@ -136,6 +139,10 @@ impl NodeAccess for TestNode {
 
     fn memory(&self) -> Arc<Budget> {
         Arc::clone(&self.0.borrow().memory)
+    }
+
+    fn usage(&self) -> Arc<Usage> {
+        Arc::clone(&self.0.borrow().usage)
     }
 
     fn revision_times(&self) -> Arc<RevisionTimes> {
@@ -212,6 +219,7 @@ impl TestNode {
             data_dir: opened.data_dir,
             disk,
             memory: Arc::default(),
+            usage: Arc::default(),
             sizes: ResponseSizes::default(),
             revision_times: Arc::default(),
         }));

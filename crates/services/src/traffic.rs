@@ -1,7 +1,8 @@
 //! Implements the Traffic service, a Cetera extension that ranks clients and prefixes, and sets limits on them.
 //!
 //! An older release would stop at an entry that sets a limit, so the first such entry is preceded by a check that the
-//! running members support limits, and by an entry that raises the feature level.
+//! running members support limits, and by an entry that raises the feature level. The allowance of a size limit needs a
+//! further level. If any member does not confirm that one, the limit is set without the allowance.
 
 use std::net::IpAddr;
 
@@ -13,7 +14,7 @@ use cetera_proto::services::MethodId;
 use cetera_proto::wire::raft_request;
 use cetera_state::ApplyError;
 use cetera_state::usage_limits::{self, CLEAR};
-use cetera_state::version::LIMITS_FEATURE_LEVEL;
+use cetera_state::version::{ALLOWANCE_FEATURE_LEVEL, LIMITS_FEATURE_LEVEL};
 use prost::Message as _;
 
 use crate::access::{NodeAccess, TrafficCall};
@@ -56,13 +57,31 @@ impl<N: NodeAccess> Service<N> for Traffic {
         if let Ok(address) = change.client.parse::<IpAddr>() {
             change.client = address.to_canonical().to_string();
         }
-        if cx.published.feature_level >= LIMITS_FEATURE_LEVEL {
-            return cx.propose(&call, raft_request::LIMIT_SET, &change.encode_to_vec());
+        // An older limit with a malformed client must stay removable.
+        if !sets_nothing(&change) {
+            usage_limits::validate_client(&change.client).map_err(invalid)?;
         }
-        // The read waits for a leader, and ensures that the check uses the current level and members.
-        cx.confirm(call.id, Wait::FeatureCheck(Box::new((call, change))));
-        Ok(())
+        change.has_allowance = change.bytes > 0;
+        set(cx, call, change)
     }
+}
+
+fn set<N: NodeAccess>(cx: &mut Context<N>, call: Call, change: Limit) -> CallResult {
+    if cx.published.feature_level >= level_of(&change) {
+        return cx.propose(&call, raft_request::LIMIT_SET, &change.encode_to_vec());
+    }
+    // The read waits for a leader, and ensures that the check uses the current level and members.
+    cx.confirm(call.id, Wait::FeatureCheck(Box::new((call, change))));
+    Ok(())
+}
+
+fn level_of(change: &Limit) -> u64 {
+    if change.has_allowance { ALLOWANCE_FEATURE_LEVEL } else { LIMITS_FEATURE_LEVEL }
+}
+
+fn sets_nothing(change: &Limit) -> bool {
+    let Limit { bytes, keys, writes_per_second, reads_per_second, watches, .. } = *change;
+    [bytes, keys, writes_per_second, reads_per_second, watches].iter().all(|it| *it <= 0)
 }
 
 pub(crate) fn resume<N: NodeAccess>(cx: &mut Context<N>, call: CallId, wait: Wait, reply: Reply) -> CallResult {
@@ -73,14 +92,13 @@ pub(crate) fn resume<N: NodeAccess>(cx: &mut Context<N>, call: CallId, wait: Wai
             "etcdserver: limits cannot be changed during a migration from etcd; run `cetera migrate finalize` first",
         )),
         (Wait::FeatureCheck(pending), Reply::Read) => {
-            let Limit { bytes, keys, writes_per_second, reads_per_second, watches, .. } = pending.1;
-            let sets_nothing = [bytes, keys, writes_per_second, reads_per_second, watches].iter().all(|it| *it <= 0);
             // Raising the level for nothing would needlessly rule out a rollback.
-            if sets_nothing && cx.published.feature_level < LIMITS_FEATURE_LEVEL {
+            if sets_nothing(&pending.1) && cx.published.feature_level < LIMITS_FEATURE_LEVEL {
                 return Err(ApplyError::LimitNotFound.into());
             }
+            let level = level_of(&pending.1);
             cx.wait(call, Wait::FeatureCheck(pending));
-            cx.node.check_feature_level(cx.ticket(call), LIMITS_FEATURE_LEVEL);
+            cx.node.check_feature_level(cx.ticket(call), level);
             Ok(())
         }
         (Wait::FeatureRaise(pending), Reply::Applied(result)) => {
@@ -98,13 +116,17 @@ pub(crate) fn resume_after_job<N: NodeAccess>(
     result: Result<JobOutput, Status>,
 ) -> CallResult {
     match (wait, result) {
+        (Wait::FeatureCheck(pending), Err(_)) if pending.1.has_allowance => {
+            let (call, change) = *pending;
+            set(cx, call, Limit { has_allowance: false, ..change })
+        }
         (Wait::FeatureCheck(_), Err(status)) if status == Error::NotCapable.into() => Err(other(
             Code::FailedPrecondition,
             "etcdserver: a member runs a release without limits; upgrade every member first",
         )),
         (_, Err(status)) => Err(status),
         (Wait::FeatureCheck(pending), Ok(_)) => {
-            let request = FeatureLevelSetRequest { level: LIMITS_FEATURE_LEVEL }.encode_to_vec();
+            let request = FeatureLevelSetRequest { level: level_of(&pending.1) }.encode_to_vec();
             let call = pending.0.clone();
             cx.propose_for(&call, raft_request::FEATURE_LEVEL_SET, &request, Wait::FeatureRaise(pending))
         }

@@ -12,6 +12,8 @@ mod rates;
 mod recent;
 mod rejections;
 mod report;
+mod shares;
+mod split;
 #[cfg(test)]
 mod tests;
 mod watches;
@@ -20,15 +22,20 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cetera_formats::{Size, printable, quote};
 use cetera_node::published::Published;
+use cetera_proto::cause::{LIMIT_EXCEEDED, PER_SECOND};
 use cetera_proto::ceterapb::{Limit, LimitUsage, TopResponse};
 use cetera_state::usage_limits::id_of;
 
-pub(crate) use self::meter::{Access, Meter};
+pub(crate) use self::meter::Meter;
 use self::rates::Rates;
+pub(crate) use self::rates::{Access, Cost};
 use self::recent::Recent;
 pub use self::rejections::{LimitKind, Rejections};
 pub use self::report::merge;
 pub(crate) use self::report::normalized;
+use self::shares::Shares;
+pub(crate) use self::shares::{Knowledge, Verdict};
+pub use self::shares::{PeerWatches, WatchReport};
 use self::watches::Watches;
 use crate::status::{Code, other};
 use crate::transport::Status;
@@ -39,6 +46,8 @@ pub struct Usage {
     recent: Mutex<Recent>,
     watches: Mutex<Watches>,
     rates: Mutex<Rates>,
+    /// Locked before `watches` and `rates`.
+    shares: Mutex<Shares>,
     /// The limits of `cetera limit` that have rejected requests.
     pub rejected: Rejections,
 }
@@ -96,20 +105,18 @@ impl Usage {
         let amount = match resource {
             Resource::Bytes => format!("{} ({} bytes)", Size(limit.bytes as usize), limit.bytes),
             Resource::Keys => format!("{} keys", limit.keys),
-            Resource::Writes => format!("{} writes per second", limit.writes_per_second),
-            Resource::Reads => format!("{} reads per second", limit.reads_per_second),
+            Resource::Writes => format!("{} writes{PER_SECOND}", limit.writes_per_second),
+            Resource::Reads => format!("{} reads{PER_SECOND}", limit.reads_per_second),
             Resource::Watches => format!("{} watches", limit.watches),
         };
-        other(Code::ResourceExhausted, format!("{EXCEEDED}: {subject} is limited to {amount}"))
+        other(Code::ResourceExhausted, format!("{LIMIT_EXCEEDED}: {subject} is limited to {amount}"))
     }
 
     /// Returns the error of a write that apply rejected for the limit with this ID.
     pub(crate) fn reject_applied(&self, published: &Published, id: u64, is_keys: bool) -> Status {
         match published.usage_limits.iter().find(|limit| id_of(limit) == id) {
             Some(limit) => self.reject(published, limit, if is_keys { Resource::Keys } else { Resource::Bytes }),
-            None => other(Code::ResourceExhausted, format!("{EXCEEDED}: the limit has since been removed")),
+            None => other(Code::ResourceExhausted, format!("{LIMIT_EXCEEDED}: the limit has since been removed")),
         }
     }
 }
-
-const EXCEEDED: &str = "etcdserver: limit exceeded";

@@ -12,6 +12,7 @@
 //! Invariant: a turn sends changes only to watchers that the turn's users and roles permit (W-7).
 
 mod ending;
+mod limited;
 mod output;
 mod permission;
 mod resuming;
@@ -30,6 +31,7 @@ use cetera_proto::services::ServiceId;
 use cetera_state::auth::AuthStore;
 
 use self::ending::{OutdatedRevisions, retry};
+use self::limited::Held;
 use self::output::{Ending, Output};
 use self::permission::{Subscriber, rejection};
 use self::resuming::Resuming;
@@ -42,7 +44,8 @@ use crate::hub::{Create, Hub, HubOptions, HubStats, Interest, Origin, StreamKey}
 use crate::log::{Level, LogLine};
 use crate::service::Service;
 use crate::status::{Code, Error, other, too_long};
-use crate::transport::{CallId, Outbound, Status};
+use crate::transport::{CallId, JobOutput, Outbound, Status};
+use crate::usage::{Knowledge, Verdict};
 
 /// Stands in for an RPC in the ticket of the hub's background load. No RPC ever has this ID.
 pub(crate) const LOAD_CALL: CallId = CallId(u64::MAX);
@@ -54,6 +57,9 @@ pub struct WatchService {
     auth: Arc<AuthStore>,
     outdated: OutdatedRevisions,
     resuming: Resuming,
+    /// The requests that wait for a survey, and their memory.
+    held: IdMap<Held>,
+    held_bytes: usize,
     /// The RPCs that end as soon as their large response, and the cancellations behind it, have been sent.
     closing: BTreeSet<CallId>,
     output: Output,
@@ -97,54 +103,13 @@ impl<N: NodeAccess> Service<N> for WatchService {
 
     /// Handles a watch request. A client that half-closes still gets its events, so `half_close` is not overridden.
     fn message(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) {
-        let Some((stream, subscriber)) = self.calls.get_mut(&call) else { return };
-        let stream = *stream;
-        if !self.output.is_open(stream, call) || self.closing.contains(&call) {
-            return;
+        if self.held.contains_key(&call) || !self.try_message(cx, call, body.clone(), Knowledge::Old) {
+            self.hold(cx, call, &body);
         }
-        let request = match decode_of_stream::<WatchRequest>(body) {
-            Ok(request) => request.request_union,
-            Err(status) => return self.finish(cx, call, status),
-        };
-        match request {
-            Some(RequestUnion::CreateRequest(request)) => {
-                // An empty key means the first key. A negative start revision is canceled by the hub regardless of
-                // permissions (W-3, W-4).
-                let key: &[u8] = if request.key.is_empty() { &[0] } else { &request.key };
-                let permitted = subscriber.check_new(cx, key, &request.range_end);
-                let limited = permitted.ok().and_then(|()| self.check_limits(cx, call).err());
-                cx.meter.count_message(call, Some(key), permitted.is_err() || limited.is_some());
-                let (reason, status) = match (permitted, limited) {
-                    (Err(_), _) if request.start_revision < 0 => {
-                        return self.hub.create(stream, create(request), &mut self.output);
-                    }
-                    (Ok(()), None) => return self.create(cx, call, stream, create(request)),
-                    (Ok(()), Some(status)) => {
-                        (format!("rpc error: code = ResourceExhausted desc = {}", status.message), status)
-                    }
-                    (Err(error @ Error::AuthOldRevision), _)
-                        if request.start_revision > 0 && self.has_outdated_login(cx, call) =>
-                    {
-                        return self.interrupt(cx, call, retry(error));
-                    }
-                    (Err(error), _) => (rejection(error), error.into()),
-                };
-                self.hub.reject(stream, request.start_revision, &reason, &mut self.output);
-                let (key, range_end) = (request.key.clone(), request.range_end.clone());
-                // The client gives up on this watcher, so its next request for these keys is a new watch.
-                self.recognize(cx, call, &mut create(request));
-                cx.out.push(Outbound::Rejected { call, key, range_end, status });
-            }
-            Some(RequestUnion::CancelRequest(request)) => {
-                self.hub.cancel(stream, request.watch_id, &mut self.output);
-            }
-            Some(RequestUnion::ProgressRequest(_)) => {
-                self.hub.progress(stream, &mut self.output);
-                self.hub.begin_follow_ups(stream, cx.node.now_ms());
-            }
-            // W-17.
-            None => cx.node.log(&LogLine::new(Level::Info, "invalid watch request received in gRPC stream")),
-        }
+    }
+
+    fn on_job_result(&mut self, cx: &mut Context<N>, call: CallId, survey: Result<JobOutput, Status>) {
+        self.release(cx, call, if survey.is_ok() { Knowledge::Surveyed } else { Knowledge::Local });
     }
 
     fn cancel(&mut self, _: &mut Context<N>, call: CallId) {
@@ -176,6 +141,8 @@ impl WatchService {
             auth,
             outdated: OutdatedRevisions::default(),
             resuming: Resuming::default(),
+            held: IdMap::default(),
+            held_bytes: 0,
             closing: BTreeSet::new(),
             output,
             is_subscribed: false,
@@ -188,13 +155,84 @@ impl WatchService {
         }
     }
 
-    /// Checks that the client of a stream may have another watcher.
-    fn check_limits<N: NodeAccess>(&mut self, cx: &Context<N>, call: CallId) -> Result<(), Status> {
-        if !cx.published.usage_limits.has_clients() {
-            return Ok(());
+    /// Handles a request. Returns false, without any effect, if it must wait for a survey of the other members.
+    fn try_message<N: NodeAccess>(
+        &mut self,
+        cx: &mut Context<N>,
+        call: CallId,
+        body: Bytes,
+        knowledge: Knowledge,
+    ) -> bool {
+        let Some(stream) = self.stream_of(call).filter(|_| !self.closing.contains(&call)) else { return true };
+        match decode_of_stream::<WatchRequest>(body).map(|request| request.request_union) {
+            Ok(Some(RequestUnion::CreateRequest(request))) => {
+                return self.try_create(cx, (call, stream), request, knowledge);
+            }
+            Ok(Some(RequestUnion::CancelRequest(request))) => {
+                self.hub.cancel(stream, request.watch_id, &mut self.output);
+            }
+            Ok(Some(RequestUnion::ProgressRequest(_))) => {
+                self.hub.progress(stream, &mut self.output);
+                self.hub.begin_follow_ups(stream, cx.node.now_ms());
+            }
+            // W-17.
+            Ok(None) => cx.node.log(&LogLine::new(Level::Info, "invalid watch request received in gRPC stream")),
+            Err(status) => self.finish(cx, call, status),
         }
-        cx.meter.count_watches(|count| self.hub.take_census(count));
-        cx.meter.admit_watch(call, &cx.published)
+        true
+    }
+
+    fn try_create<N: NodeAccess>(
+        &mut self,
+        cx: &mut Context<N>,
+        (call, stream): (CallId, StreamKey),
+        request: WatchCreateRequest,
+        knowledge: Knowledge,
+    ) -> bool {
+        let (_, subscriber) = self.calls.get_mut(&call).expect("the stream is open");
+        // An empty key means the first key. A negative start revision is canceled by the hub regardless of
+        // permissions (W-3, W-4).
+        let key: &[u8] = if request.key.is_empty() { &[0] } else { &request.key };
+        let (usage, is_resumed) = (Arc::clone(&cx.meter.usage), request.start_revision > 0);
+        let permitted = subscriber.check_new(cx, key, &request.range_end);
+        let verdict = permitted.map(|()| self.check_limits(cx, &usage, (call, is_resumed), knowledge));
+        if !matches!(verdict, Ok(Verdict::Survey)) {
+            cx.meter.count_message(call, Some(key), !matches!(verdict, Ok(Verdict::Accept(_))));
+        }
+        match verdict {
+            Ok(Verdict::Survey) => return false,
+            Ok(Verdict::Accept(guard)) => {
+                self.create(cx, call, stream, create(request));
+                if guard.is_some() {
+                    cx.meter.count_watches(|count| self.hub.take_census(count));
+                }
+            }
+            Ok(Verdict::Reject(status)) => {
+                let reason = format!("rpc error: code = ResourceExhausted desc = {}", status.message);
+                self.reject(cx, (call, stream), request, &reason, status);
+            }
+            Err(_) if request.start_revision < 0 => self.hub.create(stream, create(request), &mut self.output),
+            Err(error @ Error::AuthOldRevision) if is_resumed && self.has_outdated_login(cx, call) => {
+                self.interrupt(cx, call, retry(error));
+            }
+            Err(error) => self.reject(cx, (call, stream), request, &rejection(error), error.into()),
+        }
+        true
+    }
+
+    fn reject<N: NodeAccess>(
+        &mut self,
+        cx: &mut Context<N>,
+        (call, stream): (CallId, StreamKey),
+        request: WatchCreateRequest,
+        reason: &str,
+        status: Status,
+    ) {
+        self.hub.reject(stream, request.start_revision, reason, &mut self.output);
+        let (key, range_end) = (request.key.clone(), request.range_end.clone());
+        // The client gives up on this watcher, so its next request for these keys is a new watch.
+        self.recognize(cx, call, &mut create(request));
+        cx.out.push(Outbound::Rejected { call, key, range_end, status });
     }
 
     /// Creates a watcher if there is memory for it. Otherwise ends the stream, because clients treat a rejected watcher
@@ -263,6 +301,7 @@ impl WatchService {
             self.hub.end_load();
         }
         self.resuming.tick(now_ms);
+        limited::tick(cx, now_ms);
         self.hub.tick(now_ms, &mut self.output);
     }
 
@@ -312,6 +351,7 @@ impl WatchService {
                 Ending::Stale => other(Code::Unavailable, "etcdserver: watch response was not read in time"),
             };
             self.calls.remove(&call);
+            self.drop_held(call);
             cx.end(call, status);
         }
         if let Some(records) = self.hub.begin_load() {
@@ -360,6 +400,7 @@ impl WatchService {
 
     /// Removes a stream and drops its unsent output.
     fn close(&mut self, call: CallId) {
+        self.drop_held(call);
         let Some((key, _)) = self.calls.remove(&call) else { return };
         if self.output.close(key, call) {
             self.hub.close(key);

@@ -25,6 +25,7 @@ use cetera_proto::raftpb::{self, ConfChange, ConfChangeType, ConfState, EntryTyp
 use prost::Message;
 
 pub use self::outlook::{LeaseFate, LeaseOutlook};
+use crate::allowances::Allowances;
 use crate::auth::{Identity, Requirement, TokenEffect};
 use crate::error::{ApplyError, Failure, Fatal, split};
 use crate::flags::EtcdFlags;
@@ -35,7 +36,7 @@ use crate::request::{self, Entry, Request};
 use crate::response::{Body, Deferred};
 use crate::state::State;
 use crate::usage_limits;
-use crate::version::{LIMITS_FEATURE_LEVEL, Version};
+use crate::version::{ALLOWANCE_FEATURE_LEVEL, LIMITS_FEATURE_LEVEL, Version};
 use crate::wire;
 
 #[must_use]
@@ -404,6 +405,7 @@ impl State {
             }
             let deleted = txn.delete_range(key, &[], &mut |_, _| {});
             assert_eq!(deleted, 1, "a key attached to a lease must exist");
+            self.allowances.forget(key);
         }
         let revision = txn.commit(events);
         Ok(Applied { revision, lease_effect: Some(LeaseEffect::Revoked { id }), ..Applied::default() })
@@ -448,7 +450,14 @@ impl State {
         if self.feature_level() < LIMITS_FEATURE_LEVEL || usage_limits::validate(change).is_err() {
             return Err(ApplyError::LimitNotFound.into());
         }
-        let limit = Arc::make_mut(&mut self.usage_limits).change(change)?;
+        let has_allowance = change.has_allowance && self.feature_level() >= ALLOWANCE_FEATURE_LEVEL;
+        let limits = Arc::make_mut(&mut self.usage_limits);
+        let limit = limits.change(&Limit { has_allowance, ..change.clone() })?;
+        if has_allowance {
+            limits.extend_allowance();
+        } else if !limits.has_allowance() {
+            self.allowances = Allowances::default();
+        }
         let mut body = BytesMut::new();
         wire::bytes_field(&mut body, LIMIT, &limit.encode_to_vec());
         Ok(Applied { body: body.freeze(), ..self.done() })
@@ -461,8 +470,8 @@ impl State {
 
     fn write_context(&mut self, needs_response: bool) -> WriteContext<'_> {
         let (compacted, inline_bytes) = (self.store.compacted(), self.limits.inline_response_bytes);
-        let (leases, limits) = (&mut self.leases, &*self.usage_limits);
-        WriteContext { txn: self.store.begin(), leases, limits, compacted, needs_response, inline_bytes }
+        let (leases, limits, allowances) = (&mut self.leases, &*self.usage_limits, &mut self.allowances);
+        WriteContext { txn: self.store.begin(), leases, limits, allowances, compacted, needs_response, inline_bytes }
     }
 
     /// Converts the result of a committed operation. An outline gets its view now, because the next entry may be a

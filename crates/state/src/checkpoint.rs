@@ -8,6 +8,7 @@
 //! META    one Meta message: index, term, members, configuration, alarms, versions, limits
 //! LEASES  length-prefixed LeaseRecord messages; a lease with many keys spans several records
 //! AUTH    users and roles; absent if the auth store has never changed
+//! SPENT   the allowances that keys have spent under a full prefix; absent if there are none
 //! ```
 
 use std::collections::BTreeSet;
@@ -24,6 +25,7 @@ use prost::Message;
 use prost::bytes::{Buf, Bytes};
 
 use crate::alarm::Alarms;
+use crate::allowances::Allowances;
 use crate::auth::{AuthStore, read_records, write_records};
 use crate::boundary::{Boundaries, Boundary};
 use crate::epochs::Epochs;
@@ -40,6 +42,7 @@ use crate::versions::Versions;
 const META: u8 = 0x20;
 const LEASES: u8 = 0x21;
 const AUTH: u8 = 0x22;
+const SPENT: u8 = 0x23;
 
 /// The format version of META and LEASES.
 const FORMAT: u32 = 1;
@@ -134,6 +137,7 @@ pub struct StateCheckpoint {
 pub struct StateTables {
     pub(crate) leases: LeaseSnapshot,
     auth: Arc<AuthStore>,
+    allowances: Allowances,
     meta: Meta,
 }
 
@@ -166,7 +170,12 @@ impl State {
             boundaries: self.boundaries.0.clone(),
             limits: self.usage_limits.iter().cloned().collect(),
         };
-        StateTables { leases: self.leases.snapshot(), auth: self.auth_view(), meta }
+        StateTables {
+            leases: self.leases.snapshot(),
+            auth: self.auth_view(),
+            allowances: self.allowances.clone(),
+            meta,
+        }
     }
 }
 
@@ -199,10 +208,11 @@ impl StateCheckpoint {
 }
 
 impl StateTables {
-    /// Writes the META, LEASES and AUTH chunks, which [`StateRestore::chunk`] reads.
+    /// Writes the META, LEASES, SPENT and AUTH chunks, which [`StateRestore::chunk`] reads.
     pub fn write(&self, sink: &mut impl ChunkSink) -> Result<(), WriteError> {
         sink.chunk(META, &self.meta.encode_to_vec()).map_err(WriteError::Sink)?;
         write_leases(&self.leases, &mut |chunk| sink.chunk(LEASES, chunk)).map_err(WriteError::Sink)?;
+        self.allowances.chunks().try_for_each(|chunk| sink.chunk(SPENT, &chunk)).map_err(WriteError::Sink)?;
         write_records(&self.auth, &mut |chunk| sink.chunk(AUTH, chunk)).map_err(WriteError::Sink)
     }
 }
@@ -250,6 +260,7 @@ pub struct StateRestore {
     store: StoreRestore,
     meta: Option<Meta>,
     leases: LeaseTable,
+    allowances: Allowances,
     /// The AUTH chunks, which are decoded together at the end.
     auth: Vec<Vec<u8>>,
 }
@@ -276,6 +287,7 @@ impl StateRestore {
                 read_leases(data, &mut self.leases)?;
                 Ok(true)
             }
+            SPENT => self.allowances.read_chunk(&data).map(|()| true).map_err(RestoreError::Malformed),
             AUTH => {
                 self.auth.push(data);
                 Ok(true)
@@ -345,6 +357,7 @@ impl StateRestore {
             versions,
             auth: Arc::new(auth),
             usage_limits: Arc::new(UsageLimits::from_list(&meta.limits).map_err(RestoreError::Malformed)?),
+            allowances: self.allowances,
             applied_index: meta.applied_index,
             applied_term: meta.applied_term,
             epochs: Epochs(meta.epochs),

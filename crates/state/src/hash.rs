@@ -25,6 +25,7 @@ pub(crate) enum Kind {
     Origin = 16,
     Migrating = 17,
     Limit = 18,
+    Allowance = 19,
 }
 
 const MULTIPLY: u64 = 0x9e37_79b9_7f4a_7c15;

@@ -12,6 +12,7 @@ use cetera_proto::raftpb::ConfState;
 use cetera_storage::revlog::{Record, RevLog};
 
 use crate::alarm::Alarms;
+use crate::allowances::Allowances;
 use crate::auth::AuthStore;
 use crate::boundary::Boundaries;
 use crate::epochs::Epochs;
@@ -21,7 +22,7 @@ use crate::member::{Member, Membership};
 use crate::rules::Rules;
 use crate::state::{State, StateLimits};
 use crate::usage_limits::UsageLimits;
-use crate::version::{DowngradeInfo, LIMITS_FEATURE_LEVEL, Version};
+use crate::version::{DowngradeInfo, Version};
 use crate::versions::Versions;
 
 #[derive(Debug, thiserror::Error)]
@@ -93,8 +94,7 @@ impl StateImport {
 
     /// Returns the state after bootstrap, which counts as one applied entry of term 1 per member.
     pub fn finish(self, mut facts: Facts, limits: StateLimits) -> Result<State, ImportError> {
-        let for_limits = if facts.usage_limits.is_empty() { 0 } else { LIMITS_FEATURE_LEVEL };
-        let feature_level = facts.auth.required_feature_level().max(for_limits);
+        let feature_level = facts.auth.required_feature_level().max(facts.usage_limits.required_feature_level());
         facts.auth.set_feature_level(feature_level);
         let position = Position { applied_index: facts.members.len() as u64, applied_term: 1, ..Position::default() };
         self.build(facts, position, Versions { feature_level, ..Versions::default() }, limits)
@@ -142,6 +142,7 @@ impl StateImport {
             versions,
             auth: Arc::new(facts.auth),
             usage_limits: Arc::new(facts.usage_limits),
+            allowances: Allowances::default(),
             applied_index: position.applied_index,
             applied_term: position.applied_term,
             epochs: Epochs::default(),

@@ -20,19 +20,21 @@ use cetera_mvcc::{
     EventRec, Key, KeyRevision, KeyValueRef, Location, MvccError, RangeQuery, RangeTotals, Selection, View, WriteTxn,
 };
 
+use crate::allowances::Allowances;
 use crate::error::Failure;
 use crate::lease::LeaseTable;
 use crate::response::Body;
 use crate::usage_limits::UsageLimits;
 
 pub use range::query as range_query;
-pub use read::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, read_txn};
+pub use read::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, predict_branch, read_txn};
 
 /// The state that one entry may modify: keys, at a single main revision, and their attachments to leases.
 pub(crate) struct WriteContext<'a> {
     pub(crate) txn: WriteTxn<'a>,
     pub(crate) leases: &'a mut LeaseTable,
     pub(crate) limits: &'a UsageLimits,
+    pub(crate) allowances: &'a mut Allowances,
     pub(crate) compacted: i64,
     /// Whether a client is waiting for the response. If not, reads that only fill the response are skipped.
     pub(crate) needs_response: bool,

@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 pub mod alarm;
+mod allowances;
 mod apply;
 pub mod auth;
 mod authorize;
@@ -50,7 +51,7 @@ pub use self::{
     error::{ApplyError, Fatal},
     export::StateExport,
     flags::EtcdFlags,
-    kv::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, range_query, read_txn},
+    kv::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, predict_branch, range_query, read_txn},
     request::etcd::{EntryClass, classify, protect_ranges},
     response::{Body, Deferred, EncodeError, Encoder, Outline},
     state::{EMPTY_ORIGIN, State, StateHash, StateLimits},

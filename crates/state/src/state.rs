@@ -12,6 +12,7 @@ use cetera_proto::etcdserverpb::AlarmMember;
 use cetera_proto::raftpb::ConfState;
 
 use crate::alarm::Alarms;
+use crate::allowances::Allowances;
 use crate::auth::AuthStore;
 use crate::boundary::Boundaries;
 use crate::epochs::Epochs;
@@ -61,6 +62,7 @@ pub struct State {
     pub(crate) versions: Versions,
     pub(crate) auth: Arc<AuthStore>,
     pub(crate) usage_limits: Arc<UsageLimits>,
+    pub(crate) allowances: Allowances,
     pub(crate) applied_index: u64,
     pub(crate) applied_term: u64,
     pub(crate) epochs: Epochs,
@@ -89,6 +91,7 @@ impl State {
             versions: Versions::default(),
             auth: Arc::default(),
             usage_limits: Arc::default(),
+            allowances: Allowances::default(),
             applied_index: 0,
             applied_term: 0,
             epochs: Epochs::default(),
@@ -271,6 +274,7 @@ impl State {
     /// Returns the part of the hash that covers leases, users, roles, limits, alarms and versions.
     fn tables_sum(&self) -> u64 {
         let mut sum = self.leases.sum().wrapping_add(self.auth.sum()).wrapping_add(self.usage_limits.sum());
+        sum = sum.wrapping_add(self.allowances.sum());
         let mut add = |kind, numbers: &[u64], bytes: &[u8]| sum = sum.wrapping_add(fingerprint(kind, numbers, bytes));
         for alarm in self.alarms.list().iter() {
             add(Kind::Alarm, &[alarm.alarm as u64, alarm.member_id], b"");

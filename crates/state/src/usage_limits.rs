@@ -3,15 +3,18 @@
 //! Apply enforces the limits on prefixes (`kv/growth.rs`), and each member's services enforce those on clients.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Bound;
 
 use bytes::Bytes;
 use cetera_proto::ceterapb::Limit;
 use prost::Message as _;
 
+pub use crate::allowances::ALLOWANCE_BYTES_MAX;
 use crate::error::ApplyError;
 pub use crate::error::LIMITS_MAX;
 use crate::hash::{Kind, fingerprint};
+use crate::version::{ALLOWANCE_FEATURE_LEVEL, LIMITS_FEATURE_LEVEL};
 
 /// The longest prefix or client name, in bytes.
 pub const NAME_BYTES_MAX: usize = 1_024;
@@ -35,7 +38,7 @@ pub fn id_of(limit: &Limit) -> u64 {
 /// # Errors
 /// Says what is wrong.
 pub fn validate(change: &Limit) -> Result<(), &'static str> {
-    let Limit { prefix, client, bytes, keys, writes_per_second, reads_per_second, watches } = change;
+    let Limit { prefix, client, bytes, keys, writes_per_second, reads_per_second, watches, has_allowance: _ } = change;
     let (of_prefix, of_client) = ([*bytes, *keys], [*writes_per_second, *reads_per_second, *watches]);
     Err(match (prefix.is_empty(), client.is_empty()) {
         (true, true) | (false, false) => "a limit needs either a prefix or a client",
@@ -46,6 +49,21 @@ pub fn validate(change: &Limit) -> Result<(), &'static str> {
         _ if of_prefix.iter().chain(&of_client).any(|value| *value < CLEAR) => "a limit must be positive",
         _ => return Ok(()),
     })
+}
+
+/// Checks the client of a new limit. Stored limits may fail this check, so apply must not use it.
+///
+/// # Errors
+/// Rejects text that was meant as an address, but would be taken for a user name and never match.
+pub fn validate_client(client: &str) -> Result<(), &'static str> {
+    // `top` shows a client as "NAME at ADDRESS".
+    let rest = client.rsplit_once(" at ").or(client.split_once("://")).map_or(client, |(_, rest)| rest);
+    let first = rest.trim().split(['/', ',', ' ', '%']).next().unwrap_or_default().replace('*', "0");
+    let is_ip = |text: &str| text.parse::<IpAddr>().is_ok();
+    if !is_ip(client) && (first.parse::<SocketAddr>().is_ok() || first.trim_matches(['[', ']']).split('-').all(is_ip)) {
+        return Err("a client is one name, or one IP address without a port, brackets or a mask");
+    }
+    Ok(())
 }
 
 impl UsageLimits {
@@ -78,6 +96,26 @@ impl UsageLimits {
 
     pub(crate) fn has_prefixes(&self) -> bool {
         !self.prefixes.is_empty()
+    }
+
+    pub(crate) fn has_allowance(&self) -> bool {
+        self.prefixes.values().any(|limit| limit.has_allowance)
+    }
+
+    /// Gives the allowance to the size limits that were set without it, because prefixes may overlap.
+    pub(crate) fn extend_allowance(&mut self) {
+        let older: Vec<_> = self.prefixes.values().filter(|it| it.bytes > 0 && !it.has_allowance).cloned().collect();
+        for limit in older {
+            self.change(&Limit { has_allowance: true, ..limit }).expect("an existing limit can be changed");
+        }
+    }
+
+    pub(crate) fn required_feature_level(&self) -> u64 {
+        match self.is_empty() {
+            true => 0,
+            false if self.has_allowance() => ALLOWANCE_FEATURE_LEVEL,
+            false => LIMITS_FEATURE_LEVEL,
+        }
     }
 
     /// Returns the limits whose prefix `key` has, longest first.
@@ -118,6 +156,8 @@ impl UsageLimits {
             writes_per_second: merged(|it| it.writes_per_second),
             reads_per_second: merged(|it| it.reads_per_second),
             watches: merged(|it| it.watches),
+            has_allowance: merged(|it| it.bytes) > 0
+                && (change.has_allowance || old.is_some_and(|it| it.has_allowance)),
             ..empty.clone()
         };
         match old {

@@ -55,10 +55,11 @@ pub struct DowngradeInfo {
 /// - Level 3 means that a permission with an empty key grants nothing, also in a cluster that etcd did not start.
 /// - Level 4 means that every member stores and enforces limits on prefixes and clients.
 /// - Level 5 means that every member reads compressed segments, which snapshots may then contain.
+/// - Level 6 means that every member gives existing keys an allowance under a limit that asks for it.
 ///
 /// A member stops at an entry that it does not understand, so a new kind of entry, or a new meaning for one, needs the
 /// next level.
-pub const KNOWN_FEATURE_LEVEL: u64 = 5;
+pub const KNOWN_FEATURE_LEVEL: u64 = 6;
 /// The lowest feature level at which users and roles may be changed.
 pub const AUTH_FEATURE_LEVEL: u64 = 2;
 /// The feature level that a restored cluster needs if it has a permission with an empty key.
@@ -67,6 +68,8 @@ pub const EMPTY_KEY_FEATURE_LEVEL: u64 = 3;
 pub const LIMITS_FEATURE_LEVEL: u64 = 4;
 /// The lowest feature level at which a member may compress.
 pub const COMPRESSION_FEATURE_LEVEL: u64 = 5;
+/// The lowest feature level at which a limit may have an allowance.
+pub const ALLOWANCE_FEATURE_LEVEL: u64 = 6;
 
 #[cfg(test)]
 mod tests {

@@ -11,8 +11,8 @@ use cetera_proto::ceterapb::Limit;
 use cetera_proto::etcdserverpb::{FeatureLevelSetRequest, InternalRaftRequest};
 use cetera_proto::wire::raft_request;
 use cetera_state::auth::system_header;
-use cetera_state::usage_limits::{CLEAR, UsageLimits};
-use cetera_state::version::LIMITS_FEATURE_LEVEL;
+use cetera_state::usage_limits::{ALLOWANCE_BYTES_MAX, CLEAR, UsageLimits};
+use cetera_state::version::{ALLOWANCE_FEATURE_LEVEL, LIMITS_FEATURE_LEVEL};
 use prost::Message as _;
 
 use crate::rng::SimRng;
@@ -35,6 +35,12 @@ pub(crate) fn next_entry(published: &Published, id: u64, is_tight: bool, rng: &m
         request.feature_level_set = Some(FeatureLevelSetRequest { level: LIMITS_FEATURE_LEVEL });
         return is_tight.then(|| request.encode_to_vec().into());
     }
+    // Runs start with the older rule, and switch once several limits exist.
+    let has_allowance = published.feature_level >= ALLOWANCE_FEATURE_LEVEL;
+    if is_tight && !has_allowance && published.usage_limits.iter().count() >= PREFIXES.len() - 1 {
+        request.feature_level_set = Some(FeatureLevelSetRequest { level: ALLOWANCE_FEATURE_LEVEL });
+        return Some(request.encode_to_vec().into());
+    }
     let change = if is_tight {
         let prefix = rng.pick(&PREFIXES);
         let (keys, bytes) = recount(&published.view, prefix);
@@ -44,7 +50,7 @@ pub(crate) fn next_entry(published: &Published, id: u64, is_tight: bool, rng: &m
             0 => CLEAR,
             _ => rng.within(used / 2 + 1, used * 3 / 2 + 2) as i64,
         };
-        Limit { prefix: prefix.into(), keys: value(keys), bytes: value(bytes), ..Limit::default() }
+        Limit { prefix: prefix.into(), keys: value(keys), bytes: value(bytes), has_allowance, ..Limit::default() }
     } else {
         let tight = published.usage_limits.iter().find(|limit| (limit.keys, limit.bytes) != (LOOSE, LOOSE))?;
         Limit { keys: LOOSE, bytes: LOOSE, ..tight.clone() }
@@ -86,8 +92,9 @@ impl Ledger {
         let Some((_, before)) = earlier.filter(|(earlier, _)| Arc::ptr_eq(earlier, limits)) else { return Ok(()) };
         for (limit, (before, now)) in limits.iter().zip(before.into_iter().zip(now)) {
             let exceeds = |limit: i64, before: u64, now: u64| limit > 0 && now > before.max(limit as u64);
+            let slack = INCIDENTAL_BYTES + if limit.has_allowance { ALLOWANCE_BYTES_MAX as u64 } else { 0 };
             if exceeds(limit.keys, before.0, now.0)
-                || exceeds(limit.bytes, before.1, now.1.saturating_sub(INCIDENTAL_BYTES * now.0))
+                || exceeds(limit.bytes, before.1, now.1.saturating_sub(slack * now.0))
             {
                 return Err(format!("limits: member {member} went from {before:?} to {now:?} despite {limit:?}"));
             }

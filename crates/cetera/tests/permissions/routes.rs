@@ -57,6 +57,7 @@ pub(crate) const PAGES: &[(&str, &str, &[Group])] = &[
     ("/cetera/migration", "", &[Group::Peer]),
     ("/cetera/migration/finalize/", "1", &[Group::Peer]),
     ("/cetera/traffic/", "60", &[Group::Peer]),
+    ("/cetera/watches/", "false", &[Group::Peer]),
     ("/cetera/join", "", &[Group::Peer]),
     ("/cetera/report", "", &[Group::Peer]),
     ("/cetera/peer", "", &[Group::Peer]),

@@ -86,6 +86,7 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     (STATUS_PATH, "GET", |peer, _| peer.migration_status()),
     (FINALIZE_PATH, "POST", |peer, request| peer.finalize(&request.uri().path()[FINALIZE_PATH.len()..])),
     (traffic::PATH, "POST", PeerEndpoints::traffic),
+    (traffic::watches::PATH, "POST", PeerEndpoints::watches),
 ];
 
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
@@ -176,6 +177,14 @@ impl PeerEndpoints {
                 typed(StatusCode::OK, PROTOBUF, traffic::own_report(&self.node, seconds.into()).encode_to_vec())
             }
             Err(_) => error(StatusCode::BAD_REQUEST, "invalid period"),
+        }
+    }
+
+    fn watches(&self, request: &Request<Bytes>) -> Response<Bytes> {
+        let exceeds = &request.uri().path()[traffic::watches::PATH.len()..] == "true";
+        match self.node.usage().report_watches(&self.published(), exceeds, clock::now_ms()) {
+            Some(report) => typed(StatusCode::OK, PROTOBUF, report.encode_to_vec()),
+            None => error(StatusCode::GONE, "this member does not serve watches"),
         }
     }
 

@@ -88,6 +88,10 @@ impl NodeAccess for NodeHandle {
         Arc::clone(NodeHandle::usage(self))
     }
 
+    fn survey_watches(&self, ticket: Ticket) {
+        traffic::watches::request(self, ticket);
+    }
+
     fn serve_traffic(&self, ticket: Ticket, call: TrafficCall, token: Option<&str>) {
         traffic::serve(self, ticket, call, token.map(str::to_owned));
     }

@@ -28,8 +28,9 @@ impl Enabler {
     /// Raises the level if that is requested, due and possible. Blocks while it queries the other members.
     pub(super) fn poll(&mut self, proposer: &Proposer) {
         let published = proposer.node.published();
-        if published.feature_level >= COMPRESSION_FEATURE_LEVEL && !std::mem::replace(&mut self.has_logged_level, true)
-        {
+        // A higher level may have been raised for another feature.
+        let is_enabled = published.feature_level == COMPRESSION_FEATURE_LEVEL || published.compression.is_active();
+        if is_enabled && !std::mem::replace(&mut self.has_logged_level, true) {
             log::info!(
                 "compression has been enabled in this cluster, so version 0.1.x cannot run on this member's data"
             );

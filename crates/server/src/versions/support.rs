@@ -2,7 +2,8 @@
 //!
 //! A member stops at the entry that raises the level above its own, so raising it never makes members diverge. This
 //! check protects availability: a quorum of the voters must confirm the level, and no running member may lack it. A
-//! member that is down or has never started does not count.
+//! member that is down or has never started does not count, except for the allowance of size limits, which no request
+//! depends on.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -12,6 +13,7 @@ use cetera_log as log;
 use cetera_peer::remote;
 use cetera_services::status::Error;
 use cetera_state::member::Member;
+use cetera_state::version::ALLOWANCE_FEATURE_LEVEL;
 
 use super::REQUEST_TIMEOUT;
 use crate::node_thread::NodeHandle;
@@ -60,7 +62,7 @@ pub(crate) fn check_support(node: &NodeHandle, level: u64) -> Result<(), Error> 
     }
     let silent = published.members.iter().filter(|member| !confirmed.contains(&member.id));
     let silent: Vec<String> = silent.map(|member| format!("{:x}", member.id)).collect();
-    if !is_quorum(&published.members, &confirmed) {
+    if level == ALLOWANCE_FEATURE_LEVEL || !is_quorum(&published.members, &confirmed) {
         log::warning!(
             "cannot raise the feature level: too few members responded at their peer URLs",
             "remote-member-ids" = silent,

@@ -18,8 +18,8 @@ use crate::context::{Context, decode, decode_of_stream};
 use crate::responses::Producer;
 use crate::service::CallResult;
 use crate::status::{Code, Error, other};
+use crate::throttle::Request;
 use crate::transport::CallId;
-use crate::usage::Access;
 
 /// The key that `etcdctl endpoint health` and the HTTP health checks read.
 pub(super) const HEALTH_KEY: &[u8] = b"health";
@@ -29,9 +29,7 @@ impl Kv {
     pub(super) fn range<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> CallResult {
         let request: RangeRequest = decode(body)?;
         cx.meter.touch(call.id, &request.key, 0, false);
-        if request.key != HEALTH_KEY || !request.range_end.is_empty() {
-            cx.throttle(call.id, Access::Read)?;
-        }
+        cx.throttle(&call, Request::Range(&request))?;
         // A learner does not take part in read confirmation (G-10).
         if cx.published.is_restricted() && !call.caller.is_internal && !request.serializable {
             return Err(Error::NotSupportedForLearner.into());
@@ -45,7 +43,7 @@ impl Kv {
     pub(super) fn range_stream<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> CallResult {
         let request: RangeRequest = decode_of_stream(body)?;
         cx.meter.touch(call.id, &request.key, 0, false);
-        cx.throttle(call.id, Access::Read)?;
+        cx.throttle(&call, Request::Range(&request))?;
         validate::range(&request)?;
         let query = range_query(&request)?;
         // etcd streams a sort target that has no order, and its clients rely on that.

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget};
-use cetera_proto::etcdserverpb::{Compare, RequestOp, TxnRequest, request_op::Request};
+use cetera_proto::etcdserverpb::{Compare, TxnRequest, request_op::Request};
 use cetera_proto::wire::raft_request;
 use cetera_state::validate::RequestLimits;
 use cetera_state::{Body, TxnRead, quota, validate};
 use prost::Message as _;
 
-use super::{Kv, Served, is_release, screen};
+use super::{Kv, Served, screen};
 use crate::access::NodeAccess;
 use crate::caller::Caller;
 use crate::calls::Call;
@@ -17,8 +17,8 @@ use crate::context::{Context, decode};
 use crate::responses::Producer;
 use crate::service::CallResult;
 use crate::status::{Code, other};
+use crate::throttle;
 use crate::transport::{CallId, Status};
-use crate::usage::{Access, Meter};
 
 /// A transaction of this length is cheap to decode, so it is not screened first.
 const UNSCREENED_BYTES_MAX: usize = 8 << 10;
@@ -33,13 +33,9 @@ impl Kv {
         }
         let mut request: TxnRequest = decode(body.clone())?;
         let is_read_only = cetera_state::is_read_only(&request);
-        touch(&mut cx.meter, call.id, &request);
+        cx.meter.touch_txn(call.id, &request);
+        cx.throttle(&call, throttle::Request::Txn(&request))?;
         let cost = quota::txn(&request);
-        let releases =
-            |op: &RequestOp| matches!(&op.request, Some(Request::RequestDeleteRange(it)) if is_release(cx, it));
-        if cost > 0 || !request.success.iter().any(releases) {
-            cx.throttle(call.id, if is_read_only { Access::Read } else { Access::Write })?;
-        }
         if let Some(result) = cx.reject_growth(&call, cost) {
             return result;
         }
@@ -51,21 +47,6 @@ impl Kv {
         }
         let is_serializable = cetera_state::is_serializable(&request);
         self.read(cx, call, Read::Txn(request), is_serializable)
-    }
-}
-
-/// Notes the keys of the operations in both branches, because both are logged.
-fn touch(meter: &mut Meter, call: CallId, request: &TxnRequest) {
-    for op in request.success.iter().chain(&request.failure) {
-        match &op.request {
-            Some(Request::RequestRange(range)) => meter.touch(call, &range.key, 0, false),
-            Some(Request::RequestPut(put)) => {
-                meter.touch(call, &put.key, put.key.len() + put.value.len(), put.lease != 0)
-            }
-            Some(Request::RequestDeleteRange(delete)) => meter.touch(call, &delete.key, 0, false),
-            Some(Request::RequestTxn(nested)) => touch(meter, call, nested),
-            None => {}
-        }
     }
 }
 

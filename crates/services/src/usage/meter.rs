@@ -5,12 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cetera_node::published::Published;
 use cetera_proto::ceterapb::Activity;
+use cetera_proto::etcdserverpb::{TxnRequest, request_op::Request};
+use cetera_proto::grpc::PREFIX_BYTES;
 use cetera_proto::services::{Kind, Method, MethodId};
 
 use super::client::Clients;
 use super::counters::{Tally, abridged};
 use super::recent::Current;
-use super::{Resource, Usage, lock, prefixes};
+use super::split::Split;
+use super::{Access, Cost, Resource, Usage, lock, prefixes};
 use crate::calls::IdMap;
 use crate::client::{Client, CountWatch};
 use crate::transport::{CallId, CallMetadata, Outbound, Status};
@@ -18,14 +21,7 @@ use crate::transport::{CallId, CallMetadata, Outbound, Status};
 /// A thread waits for the member's counters only once it has this many records for them.
 const UNRECORDED_MAX: usize = 256;
 /// The most keys of one transaction that are counted. The last one stands for the rest.
-const KEYS_MAX: usize = 128;
-
-/// The rate that a request counts toward.
-#[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Access {
-    Read,
-    Write,
-}
+const KEYS_MAX: usize = 256;
 
 pub(crate) struct Meter {
     pub(crate) usage: Arc<Usage>,
@@ -41,26 +37,30 @@ struct Record {
     client: Arc<Client>,
     method: &'static Method,
     activity: Activity,
-    /// The first key that the request names, which is charged with the response, and any others.
+    /// The first key that the request names, which is charged with the rest of the response, and any others, sorted.
     first: Option<Target>,
     others: Vec<Target>,
+    /// Finds the parts of the response that belong to `others`.
+    split: Option<Box<Split>>,
     is_active: bool,
 }
 
 struct Target {
     key: Box<[u8]>,
     written_bytes: i64,
+    read_bytes: i64,
     is_leased: bool,
 }
 
 impl Record {
     fn new(client: Arc<Client>, method: &'static Method, requests: i64) -> Record {
         let activity = Activity { requests, ..Activity::default() };
-        Record { client, method, activity, first: None, others: Vec::new(), is_active: false }
+        Record { client, method, activity, first: None, others: Vec::new(), split: None, is_active: false }
     }
 
     fn touch(&mut self, key: &[u8], written_bytes: usize, is_leased: bool) {
-        let target = Target { key: abridged(key).into(), written_bytes: written_bytes as i64, is_leased };
+        let target =
+            Target { key: abridged(key).into(), written_bytes: written_bytes as i64, read_bytes: 0, is_leased };
         let is_full = self.others.len() + 1 >= KEYS_MAX;
         match self.others.last_mut().or(self.first.as_mut()) {
             None => self.first = Some(target),
@@ -72,14 +72,46 @@ impl Record {
         }
     }
 
+    /// Notes the keys of the operations in both branches, because both are logged.
+    fn touch_txn(&mut self, txn: &TxnRequest) {
+        for op in txn.success.iter().chain(&txn.failure) {
+            match &op.request {
+                Some(Request::RequestRange(range)) => self.touch(&range.key, 0, false),
+                Some(Request::RequestPut(put)) => self.touch(&put.key, put.key.len() + put.value.len(), put.lease != 0),
+                Some(Request::RequestDeleteRange(delete)) => self.touch(&delete.key, 0, false),
+                Some(Request::RequestTxn(nested)) => self.touch_txn(nested),
+                None => {}
+            }
+        }
+    }
+
+    fn split_response(&mut self, outbound: &Outbound) {
+        let Some(split) = &mut self.split else { return };
+        let mut charge = |at: usize, bytes: usize| self.others[at].read_bytes += bytes as i64;
+        match outbound {
+            Outbound::Message { slices, .. } => slices.iter().for_each(|data| split.read(data, 0, &mut charge)),
+            Outbound::Part { data, .. } => split.read(data, PREFIX_BYTES, charge),
+            _ => {}
+        }
+    }
+
     fn add_to(self, current: &mut Current) {
-        let Record { client, method, mut activity, first, others, .. } = self;
+        let Record { client, method, mut activity, mut first, others, .. } = self;
         let (request, is_done) = (activity, activity.errors == 0);
+        let mut position = 0;
+        if let Some(first) = &mut first {
+            first.read_bytes = request.read_bytes - others.iter().map(|it| it.read_bytes).sum::<i64>();
+            position = others.partition_point(|it| it.key < first.key);
+        }
+        let sorted = others[..position].iter().chain(&first).chain(&others[position..]);
         let mut previous: &[u8] = &[];
-        for (at, Target { key, written_bytes, is_leased }) in first.iter().chain(&others).enumerate() {
+        for (at, Target { key, written_bytes, read_bytes, is_leased }) in sorted.enumerate() {
+            let is_new = i64::from(at == 0 || previous != &key[..]);
             let mut share = Activity {
+                requests: request.requests * is_new,
+                errors: request.errors * is_new,
                 written_bytes: if is_done { *written_bytes } else { 0 },
-                read_bytes: if at == 0 { request.read_bytes } else { 0 },
+                read_bytes: *read_bytes,
                 leases: i64::from(is_done && *is_leased),
                 ..request
             };
@@ -150,6 +182,20 @@ impl Meter {
         }
     }
 
+    /// Notes the keys of a transaction, so that each is charged with its own operations.
+    pub(crate) fn touch_txn(&mut self, call: CallId, txn: &TxnRequest) {
+        let Some(record) = self.calls.get_mut(&call) else { return };
+        record.touch_txn(txn);
+        if !record.others.is_empty() {
+            record.others.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+            let index_of = |key: &[u8]| {
+                let key = abridged(key);
+                record.others.binary_search_by(|it| it.key[..].cmp(&key[..])).ok()
+            };
+            record.split = Some(Box::new(Split::new(txn, &index_of)));
+        }
+    }
+
     /// Counts a request on a stream, which may name a key.
     pub(crate) fn count_message(&mut self, call: CallId, key: Option<&[u8]>, is_error: bool) {
         if let Some(stream) = self.calls.get(&call) {
@@ -160,38 +206,25 @@ impl Meter {
         }
     }
 
-    /// Counts a request toward the rates of its client.
+    /// Counts a request toward the rates of its client. `cost` is called only if that client has a limit, and
+    /// also returns the time.
     ///
     /// # Errors
     /// Names the limit that the request exceeds.
     pub(crate) fn admit(
         &self,
         call: CallId,
-        access: Access,
         published: &Published,
-        now_ms: impl FnOnce() -> u64,
+        cost: impl FnOnce() -> Option<(Cost, u64)>,
     ) -> Result<(), Status> {
         let all = &published.usage_limits;
         let Some(record) = all.has_clients().then(|| self.calls.get(&call)).flatten() else { return Ok(()) };
         let mut matching = record.client.names().filter_map(|name| all.of_client(name));
         let limits = [matching.next(), matching.next(), matching.next()];
-        if limits[0].is_none() {
-            return Ok(());
-        }
-        let resource = if access == Access::Write { Resource::Writes } else { Resource::Reads };
-        let taken = lock(&self.usage.rates).take(all, limits, resource, now_ms());
+        let Some((cost, now_ms)) = limits[0].and_then(|_| cost()) else { return Ok(()) };
+        let resource = if cost.access() == Access::Write { Resource::Writes } else { Resource::Reads };
+        let taken = lock(&self.usage.rates).take(all, limits, cost, now_ms);
         taken.map_err(|limit| self.usage.reject(published, limit, resource))
-    }
-
-    /// Checks that the client of a stream may open another watch.
-    pub(crate) fn admit_watch(&self, call: CallId, published: &Published) -> Result<(), Status> {
-        let names = self.calls.get(&call).into_iter().flat_map(|record| record.client.names());
-        for limit in names.filter_map(|name| published.usage_limits.of_client(name)) {
-            if limit.watches > 0 && lock(&self.usage.watches).of_name(&limit.client) >= limit.watches {
-                return Err(self.usage.reject(published, limit, Resource::Watches));
-            }
-        }
-        Ok(())
     }
 
     /// Counts the watches that `changes` reports as begun (1) or ended (-1).
@@ -227,6 +260,7 @@ impl Meter {
                 Outbound::Rejected { .. } | Outbound::Identified { .. } | Outbound::Queued { .. } => continue,
             };
             let Some(record) = self.calls.get_mut(&outbound.call()) else { continue };
+            record.split_response(outbound);
             // `cetera top` would otherwise rank itself.
             if !matches!(record.method.id, MethodId::Top | MethodId::LimitList) {
                 record.activity.read_bytes += bytes as i64;

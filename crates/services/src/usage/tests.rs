@@ -8,7 +8,7 @@ use cetera_state::usage_limits::UsageLimits;
 use super::counters::{Counters, Tally};
 use super::rates::Rates;
 use super::recent::{Interval, Recent};
-use super::{Resource, merge, prefixes, report};
+use super::{Access, Cost, merge, prefixes, report};
 
 fn requests(requests: i64) -> Tally {
     Tally(Activity { requests, ..Activity::default() })
@@ -88,11 +88,24 @@ fn a_rate_allows_one_second_of_burst_and_a_rejection_costs_nothing() {
     let mut rates = Rates::default();
     let mut accepted = |limits, from_ms: u64, seconds: u64| {
         let attempts = (from_ms..from_ms + seconds * 1_000).flat_map(|now_ms| [now_ms; 3]);
-        attempts.filter(|now_ms| rates.take(&all, limits, Resource::Writes, *now_ms).is_ok()).count()
+        attempts.filter(|now_ms| rates.take(&all, limits, Cost::New(Access::Write), *now_ms).is_ok()).count()
     };
     assert_eq!(accepted([Some(&user), Some(&host), None], 0, 10), 10 + 99);
     assert_eq!(accepted([Some(&user), None, None], 10_000, 10), 100 + 999);
     assert_eq!(rates.usage(&user, 20_000).writes_per_second, 100);
     assert_eq!(rates.usage(&user, 22_000).writes_per_second, 0);
-    assert!(rates.take(&all, [Some(&user), None, None], Resource::Reads, 22_000).is_ok());
+    assert!(rates.take(&all, [Some(&user), None, None], Cost::New(Access::Read), 22_000).is_ok());
+}
+
+#[test]
+fn borrowing_neither_raises_the_rate_nor_starves_new_work() {
+    let limit = Limit { client: "a".into(), reads_per_second: 10, ..Limit::default() };
+    let all = Arc::new(UsageLimits::from_list(std::slice::from_ref(&limit)).expect("a valid limit"));
+    let (mut rates, mut accepted) = (Rates::default(), [0; 2]);
+    for now_ms in 0..20_000 {
+        for (count, cost) in accepted.iter_mut().zip([Cost::New(Access::Read), Cost::Existing(Access::Read, now_ms)]) {
+            *count += i32::from(rates.take(&all, [Some(&limit), None, None], cost, now_ms).is_ok());
+        }
+    }
+    assert!(accepted[0] + accepted[1] <= 215 && accepted.iter().all(|count| *count >= 90), "{accepted:?}");
 }

@@ -38,13 +38,14 @@ pub(super) fn write(
     request: &DeleteRangeRequest,
     inline_bytes: &mut u64,
 ) -> Result<Deleted, Failure> {
-    let WriteContext { txn, leases, needs_response, .. } = w;
+    let WriteContext { txn, leases, allowances, needs_response, .. } = w;
     let reports = request.prev_kv && *needs_response;
     let query = RangeQuery { key: &request.key, end: &request.range_end, ..Default::default() };
     let is_large = reports && !txn.reserve(&query, inline_bytes);
     let mut previous = if is_large { Previous::Deferred(txn.select(&query)?) } else { Previous::NONE };
     leases.detach_range(&request.key, &request.range_end);
-    let count = txn.delete_range(&request.key, &request.range_end, &mut |_, location| {
+    let count = txn.delete_range(&request.key, &request.range_end, &mut |key, location| {
+        allowances.forget(key);
         if let (true, Previous::Inline(locations)) = (reports, &mut previous) {
             locations.push(location);
         }

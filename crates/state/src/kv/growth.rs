@@ -2,8 +2,11 @@
 //!
 //! A prefix's usage is the number and stored size of its live keys, which the index sums anyway. A write that does not
 //! add to the usage succeeds even if the prefix is already past its limit.
+//!
+//! Past a size limit, an existing key may still grow within its allowance (`allowances.rs`). Moving bytes to another
+//! key earns no new allowance, so the excess stays bounded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use cetera_mvcc::{KeyValueRef, prefix_end};
@@ -11,6 +14,7 @@ use cetera_proto::ceterapb::Limit;
 use cetera_proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
 
 use super::{Source as _, WriteContext, key_value};
+use crate::allowances::ALLOWANCE_BYTES_MAX;
 use crate::error::{ApplyError, Failure};
 use crate::usage_limits::id_of;
 
@@ -28,6 +32,19 @@ struct Growth {
     bytes: i64,
     /// The part of `bytes` that is due to longer revision and version numbers. It alone never rejects a write.
     incidental_bytes: i64,
+    /// The further part of `bytes` that the keys' allowances cover.
+    allowed_bytes: i64,
+}
+
+/// The changes to the allowances of the keys that an entry puts.
+#[derive(Default)]
+pub(super) struct Spending<'a>(Vec<(&'a [u8], i64)>);
+
+impl Spending<'_> {
+    /// Records the changes. This must follow the writes, because a delete drops its key's record.
+    pub(super) fn record(self, w: &mut WriteContext<'_>) {
+        self.0.into_iter().for_each(|(key, bytes)| w.allowances.spend(key, bytes));
+    }
 }
 
 impl<'a> Writes<'a> {
@@ -49,20 +66,26 @@ impl<'a> Writes<'a> {
         self.deletes.push((key, end));
     }
 
-    pub(super) fn check(mut self, w: &WriteContext<'_>) -> Result<(), Failure> {
+    pub(super) fn check(mut self, w: &WriteContext<'_>) -> Result<Spending<'a>, Failure> {
         self.merge_deletes();
+        let (mut changes, mut full) = (Vec::new(), BTreeSet::new());
         let mut growths: BTreeMap<&[u8], (&Limit, Growth)> = BTreeMap::new();
-        for put in self.puts.values() {
+        for &put in self.puts.values() {
             let mut limits = w.limits.of_key(&put.key).peekable();
             if limits.peek().is_none() {
                 continue;
             }
             let added = self.growth(w, put)?;
+            changes.push((
+                &put.key[..],
+                if added.keys > 0 { ALLOWANCE_BYTES_MAX } else { added.bytes - added.incidental_bytes },
+            ));
             for limit in limits {
                 let (_, growth) = growths.entry(&limit.prefix).or_insert((limit, Growth::default()));
                 growth.keys += added.keys;
                 growth.bytes += added.bytes;
                 growth.incidental_bytes += added.incidental_bytes;
+                growth.allowed_bytes += if limit.has_allowance { added.allowed_bytes } else { 0 };
             }
         }
         for (prefix, (limit, mut growth)) in growths {
@@ -78,11 +101,24 @@ impl<'a> Writes<'a> {
             let used = w.txn.totals(prefix, prefix_end.as_deref());
             let exceeds = |limit: i64, used: u64, added: i64| limit > 0 && used as i64 + added > limit;
             let is_keys = growth.keys > 0 && exceeds(limit.keys, used.keys, growth.keys);
-            if is_keys || growth.bytes > growth.incidental_bytes && exceeds(limit.bytes, used.bytes, growth.bytes) {
+            let is_full = exceeds(limit.bytes, used.bytes, growth.bytes);
+            if is_keys || is_full && growth.bytes > growth.incidental_bytes + growth.allowed_bytes {
                 return Err(ApplyError::OverLimit { limit: id_of(limit), is_keys }.into());
             }
+            if is_full && limit.has_allowance {
+                full.insert(prefix);
+            }
         }
-        Ok(())
+        let is_any_growing = changes.iter().any(|(_, bytes)| *bytes > 0);
+        for (key, bytes) in &mut changes {
+            if full.is_empty() || !w.limits.of_key(key).any(|limit| full.contains(&limit.prefix[..])) {
+                *bytes = -ALLOWANCE_BYTES_MAX;
+            } else if is_any_growing {
+                // The bytes that this key frees may have paid for another.
+                *bytes = (*bytes).max(0);
+            }
+        }
+        Ok(Spending(changes))
     }
 
     /// Sorts the deleted ranges and joins those that overlap.
@@ -116,10 +152,12 @@ impl<'a> Writes<'a> {
             lease: if put.ignore_lease { kept.lease } else { put.lease },
         };
         let bytes = new.encoded_len() as i64;
-        Ok(old.map_or(Growth { keys: 1, bytes, incidental_bytes: 0 }, |old| {
+        Ok(old.map_or(Growth { keys: 1, bytes, ..Growth::default() }, |old| {
             let in_place = KeyValueRef { mod_revision: old.modified.main, version: old.version, ..new };
             let incidental_bytes = bytes - in_place.encoded_len() as i64;
-            Growth { keys: 0, bytes: bytes - i64::from(old.location.len), incidental_bytes }
+            let old_bytes = i64::from(old.location.len);
+            let allowed_bytes = (bytes - old_bytes - incidental_bytes).min(w.allowances.left(key, old_bytes)).max(0);
+            Growth { keys: 0, bytes: bytes - old_bytes, incidental_bytes, allowed_bytes }
         }))
     }
 }

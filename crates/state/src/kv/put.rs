@@ -3,7 +3,7 @@
 use cetera_mvcc::EventRec;
 use cetera_proto::etcdserverpb::PutRequest;
 
-use super::growth::Writes;
+use super::growth::{Spending, Writes};
 use super::previous::Previous;
 use super::{OpResult, Source, WriteContext, key_value};
 use crate::error::{ApplyError, Failure};
@@ -20,13 +20,15 @@ pub(crate) fn apply(
     events: &mut Vec<EventRec>,
 ) -> Result<OpResult, Failure> {
     check(&w, request)?;
+    let mut spending = Spending::default();
     if w.limits.has_prefixes() {
         let mut writes = Writes::default();
         writes.put(request);
-        writes.check(&w)?;
+        spending = writes.check(&w)?;
     }
     let mut out = Builder::new(w.inline_bytes);
     let result = write(&mut w, request, &mut out.inline_bytes).and_then(|it| it.write(&w, PREV_KV, &mut out));
+    spending.record(&mut w);
     let (revision, ()) = w.finish(result, events)?;
     Ok(OpResult { revision, body: out.finish() })
 }

@@ -80,6 +80,13 @@ pub fn read_txn(view: &View, request: &TxnRequest, budget: &mut u64) -> Result<T
     Ok(TxnRead::Slow(Box::new(SlowTxn { comparisons, branches, revision: view.revision() })))
 }
 
+/// Returns the operations that any transaction would run on `view`, or `None` if its comparisons cannot be evaluated
+/// from memory within `budget`.
+pub fn predict_branch<'a>(view: &View, request: &'a TxnRequest, mut budget: u64) -> Option<&'a [RequestOp]> {
+    let holds = compare::fit(view, &request.compare, &mut budget).then(|| compare::all_hold(view, &request.compare));
+    Some(txn::branch(request, holds?.ok()?))
+}
+
 fn read_branch(view: &View, request: &TxnRequest, succeeded: bool, budget: &mut u64) -> Result<Body, Failure> {
     let ranges = || {
         txn::branch(request, succeeded).iter().map(|op| match &op.request {

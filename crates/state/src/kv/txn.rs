@@ -9,7 +9,7 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_mvcc::EventRec;
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 
-use super::growth::Writes;
+use super::growth::{Spending, Writes};
 use super::{OpResult, Source, WriteContext, compare, delete, put, range};
 use crate::error::Failure;
 use crate::response::Builder;
@@ -34,13 +34,15 @@ pub(crate) fn apply(
     let mut path = Vec::new();
     choose(&w, request, &mut path)?;
     check(&w, request, &mut path.iter().copied())?;
+    let mut spending = Spending::default();
     if w.limits.has_prefixes() {
         let mut writes = Writes::default();
         collect(request, &mut path.iter().copied(), &mut writes);
-        writes.check(&w)?;
+        spending = writes.check(&w)?;
     }
     let mut out = Builder::new(w.inline_bytes);
     let result = execute(&mut w, request, &mut path.iter().copied(), &mut out);
+    spending.record(&mut w);
     let (revision, ()) = w.finish(result, events)?;
     Ok(OpResult { revision, body: out.finish() })
 }

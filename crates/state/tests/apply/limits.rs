@@ -4,7 +4,7 @@ use cetera_proto::ceterapb::Limit;
 use cetera_proto::etcdserverpb::{FeatureLevelSetRequest, InternalRaftRequest, PutRequest, RequestOp};
 use cetera_proto::wire::raft_request;
 use cetera_state::usage_limits::{CLEAR, LIMITS_MAX};
-use cetera_state::version::LIMITS_FEATURE_LEVEL;
+use cetera_state::version::{ALLOWANCE_FEATURE_LEVEL, LIMITS_FEATURE_LEVEL};
 use cetera_state::{ApplyError, StateLimits};
 
 use crate::harness::*;
@@ -17,7 +17,9 @@ fn machine() -> Machine {
 }
 
 fn set(machine: &mut Machine, prefix: &str, keys: i64, size: i64) -> Result<(), ApplyError> {
-    let (limit, mut entry) = (Limit { prefix: bytes(prefix), keys, bytes: size, ..Limit::default() }, Vec::new());
+    // The allowance takes effect only at its feature level.
+    let limit = Limit { prefix: bytes(prefix), keys, bytes: size, has_allowance: true, ..Limit::default() };
+    let mut entry = Vec::new();
     prost::encoding::message::encode(raft_request::LIMIT_SET, &limit, &mut entry);
     machine.entry(&entry.into()).unwrap().result.map(drop)
 }
@@ -110,4 +112,54 @@ fn limits_are_merged_bounded_hashed_and_checkpointed() {
         (set(&mut machine, "more", 1, 0), set(&mut machine, "0", 2, 0)),
         (Err(ApplyError::TooManyLimits), Ok(()))
     );
+}
+
+fn raise_level(machine: &mut Machine) {
+    let level = Some(FeatureLevelSetRequest { level: ALLOWANCE_FEATURE_LEVEL });
+    machine.apply(InternalRaftRequest { feature_level_set: level, ..Default::default() }).unwrap();
+}
+
+fn resize(machine: &mut Machine, key: &str, len: usize) -> bool {
+    machine.put_request(put(key, &"v".repeat(len))).is_ok()
+}
+
+#[test]
+fn each_key_has_its_own_allowance_from_one_entry_on() {
+    let mut machine = machine();
+    assert!(resize(&mut machine, "/a/large", 2_000) && resize(&mut machine, "/a/small", 200));
+    set(&mut machine, "/a/", 0, 1).unwrap();
+    raise_level(&mut machine);
+    assert!(!resize(&mut machine, "/a/large", 2_001));
+    set(&mut machine, "/", 0, 1).unwrap();
+    for (len, fits) in [(3_025, false), (2_500, true), (3_024, true), (3_025, false), (2_900, true), (3_024, true)] {
+        assert_eq!(resize(&mut machine, "/a/large", len), fits, "{len}");
+    }
+    let chunks = machine.checkpoint();
+    let mut machine = machine.restored(&chunks, 1);
+    assert!(!resize(&mut machine, "/a/large", 3_025) && !resize(&mut machine, "/a/new", 0));
+    assert!(!resize(&mut machine, "/a/small", 457) && resize(&mut machine, "/a/small", 456));
+    machine.txn(then(vec![op_delete("/a/", "/b")])).unwrap();
+    assert!(machine.checkpoint().iter().all(|(kind, _)| *kind != 0x23), "deleted keys keep no record");
+}
+
+#[test]
+fn moving_bytes_between_keys_earns_no_allowance() {
+    let (mut machine, mut random, mut lens) = (machine(), Random::new(1), [2_000, 2_000, 0]);
+    assert!(resize(&mut machine, "/a/0", 2_000) && resize(&mut machine, "/a/1", 2_000));
+    raise_level(&mut machine);
+    set(&mut machine, "/a/", 0, 1).unwrap();
+    for _ in 0..500 {
+        let (from, mut next) = (random.below(3) as usize, lens);
+        let (to, moved) = ((from + 1) % 3, lens[from].min(random.pick(&[0, 500, usize::MAX])));
+        next[from] -= moved;
+        next[to] += moved + random.pick(&[0, 100]);
+        let op = |at: usize| match next[at] {
+            0 => op_delete(&format!("/a/{at}"), ""),
+            len => op_put(put(&format!("/a/{at}"), &"v".repeat(len))),
+        };
+        if machine.txn(then(vec![op(from), op(to)])).is_ok() {
+            lens = next;
+        }
+    }
+    assert!((4_000..=4_000 + 2 * 1_024).contains(&lens.iter().sum::<usize>()), "{lens:?}");
 }

@@ -10,7 +10,7 @@ pub(crate) enum Wait {
     List(Box<Call>),
     /// The reports of all members.
     Survey,
-    /// A read confirmation, and then the check that the members support limits.
+    /// A read confirmation, and then the check that the members support the limit.
     FeatureCheck(Box<(Call, Limit)>),
     /// The log entry that raises the feature level.
     FeatureRaise(Box<(Call, Limit)>),
