@@ -14,6 +14,8 @@ const NOT_FOUND = 5;
 const RESOURCE_EXHAUSTED = 8;
 const UNIMPLEMENTED = 12;
 const UNAVAILABLE = 14;
+/** The first and the longest pause after a rate limit, and the number of attempts, which span about half a minute. */
+const PACE = { firstMs: 50, mostMs: 1000, attempts: 35 };
 
 /** The server, or a proxy in front of it, responded with an error. */
 export class ApiError extends Error {
@@ -43,6 +45,11 @@ export class ApiError extends Error {
   /** Whether the request is known to have had no effect. After other errors, such as a timeout, it may have had one. */
   get isRejection(): boolean {
     return REJECTIONS.includes(this.code);
+  }
+
+  /** Whether a limit on requests per second rejected the request. */
+  get isRateLimited(): boolean {
+    return this.code === RESOURCE_EXHAUSTED && /^limit exceeded.* per second$/.test(this.message);
   }
 
   /** Whether the same request may succeed later. */
@@ -110,7 +117,19 @@ interface Failure {
   message?: string;
 }
 
+/** Sends a request, and slows down under a rate limit, so that an import or an export can finish. */
 async function send(path: string, body: object, token: string | undefined, abort?: AbortSignal): Promise<Response> {
+  for (let failures = 0; ; failures++) {
+    try {
+      return await attempt(path, body, token, abort);
+    } catch (error) {
+      if (!(error instanceof ApiError && error.isRateLimited) || failures + 1 >= PACE.attempts) throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, Math.min(PACE.firstMs * 2 ** failures, PACE.mostMs)));
+  }
+}
+
+async function attempt(path: string, body: object, token: string | undefined, abort?: AbortSignal): Promise<Response> {
   const headers: Record<string, string> = { "content-type": "application/json" };
   if (token !== undefined) headers["authorization"] = token;
   const json = [body].flat().map((request) => JSON.stringify(request));

@@ -523,7 +523,8 @@ export const en = {
     scopes: {
       client:
         "Client limits apply on each member separately. A limit on an address is shared by all clients at that address.",
-      prefix: "The limit covers all live keys that start with this prefix, and their values. Deletes always succeed.",
+      prefix:
+        "The limit covers all live keys that start with this prefix, and their values. Deletes always succeed. Setting a size ends rollback to older releases.",
     },
     unlimited: "Unlimited",
     sizeHint: "Unlimited, or a size such as 1GiB",

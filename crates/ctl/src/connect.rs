@@ -14,6 +14,7 @@ use crate::prompt;
 use cetera_etcd::raw::ParsedEndpoint;
 use cetera_etcd::{Client, ClientBuilder, Endpoints, Tls};
 use cetera_formats as go;
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::MemberListRequest;
 use cetera_proto::services::MethodId;
 use std::future::Future;
@@ -218,11 +219,11 @@ impl Session {
 
     /// Like [`Session::call`], for a `command` that only Cetera supports.
     pub(crate) fn call_own<R: rpc::Request>(&self, command: &str, request: &R) -> Result<R::Response, Exit> {
-        self.block_on(rpc::quietly(rpc::call(&self.client, request))).map_err(|error| match error.0.code {
-            cetera_etcd::Code::Unimplemented if !error.0.message.contains("--namespace") => {
+        self.block_on(rpc::quietly(rpc::paced(&self.client, request))).map_err(|error| match error.0.code {
+            cetera_etcd::Code::Unimplemented if error.0.reason() != Cause::NotInNamespace => {
                 Exit::error(format!("this server does not support {command}: it is etcd or an older Cetera release"))
             }
-            _ if error.0.message.starts_with("etcdserver: ") => Exit::error(error.0.message),
+            _ if error.0.is_etcd() => Exit::error(error.0.message),
             _ => error.into(),
         })
     }

@@ -1,6 +1,10 @@
 //! Tests `top` and `limit` with real processes.
 
 use cetera_etcd::Client;
+use cetera_etcd::raw::RawStream;
+use cetera_proto::etcdserverpb::watch_request::RequestUnion;
+use cetera_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use cetera_proto::services::MethodId;
 use cetera_testbed::Member;
 use cetera_testbed::wait::eventually;
 use serde_json::Value;
@@ -140,6 +144,11 @@ fn a_prefix_limit_survives_restarts_and_a_snapshot() {
     }
     cluster[0].ok(&["limit", "set", "--prefix=/a/", "--keys=1"]);
     cluster[1].ok(&["put", "/a/1", "v"]);
+    // A member that is slow to respond postpones the allowance.
+    eventually("an existing key can grow", || {
+        cluster[0].ok(&["limit", "set", "--prefix=/a/", "--bytes=1"]);
+        cluster[1].ctl(&["put", "/a/1", "longer"])
+    });
     // The snapshot must include the key, which another member has acknowledged.
     cluster.settle();
     assert!(snapshot_has_bucket());
@@ -156,6 +165,7 @@ fn a_prefix_limit_survives_restarts_and_a_snapshot() {
     restored.restore(&mut Cetera.restore(&file));
     restored.start().await_ready();
     is_enforced(&restored);
+    restored.ok(&["put", "/a/1", "still longer"]);
     restored.ctl(&["limit", "remove", "--prefix=/a/"]).expect("removed");
     restored.ctl(&["put", "/a/2", "v"]).expect("no limit");
 }
@@ -179,4 +189,52 @@ fn a_limit_is_reported_only_while_it_rejects_requests() {
     let text = await_count(1);
     assert!(text.contains("--keys") && !text.contains("secret"), "{text}");
     await_count(0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: run ./scripts/test --all"]
+async fn watches_take_over_the_share_of_an_absent_member_within_the_total() {
+    let cluster = three(&[]);
+    cluster.start_all().settle();
+    cluster[0].ok(&["limit", "set", "--client=127.0.0.1", "--watches=2"]);
+    // Sends 8 requests at once, and returns their stream with the number of watches that were accepted.
+    let resume = async |at: usize, start_revision: i64| {
+        cluster[at].await_output(&["limit", "list"], |list| list.contains("watches="));
+        let client = Client::new(cluster[at].address()).expect("a client");
+        let mut stream: RawStream<_, WatchResponse> = client.stream_raw(MethodId::Watch).await.expect("a stream");
+        let create = WatchCreateRequest { key: "k".into(), start_revision, ..Default::default() };
+        let (request, mut accepted) = (WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }, 0);
+        for _ in 0..8 {
+            stream.send(&request).await.expect("sent");
+        }
+        for _ in 0..8 {
+            accepted += usize::from(!stream.message().await.expect("open").expect("a response").canceled);
+        }
+        (accepted, stream, client)
+    };
+    let own = [resume(0, 0).await, resume(1, 0).await, resume(2, 0).await];
+    assert!(own.iter().all(|it| it.0 == 2));
+    cluster[0].kill();
+    assert_eq!(resume(1, 0).await.0, 0, "new watches get only the member's own share");
+    let moved = tokio::join!(resume(1, 1), resume(2, 1));
+    assert_eq!(moved.0.0 + moved.1.0, 2);
+    cluster[0].start().await_ready();
+    cluster.settle();
+    assert_eq!(resume(0, 0).await.0, 0, "its share is still in use");
+    cluster[1].kill();
+    assert_eq!(resume(0, 1).await.0, 2 + moved.0.0);
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn transfers_slow_down_under_a_rate_limit() {
+    let (member, dir) = (sole("m"), tempfile::tempdir().expect("a directory"));
+    let file = dir.path().join("keys.jsonl").display().to_string();
+    let lines: Vec<_> = (0..600).map(|n| format!(r#"{{"key":"/app/{}/{n}","value":"v"}}"#, n % 4)).collect();
+    std::fs::write(&file, lines.join("\n")).expect("written");
+    member.start().await_ready();
+    member.ok(&["limit", "set", "--client=127.0.0.1", "--writes-per-second=3", "--reads-per-second=3"]);
+    member.ok(&["import", &file]);
+    assert_eq!(member.ok(&["export", "/app/"]).matches(r#""key""#).count(), 600);
+    assert_eq!(member.ok(&["ls", "/app/"]).lines().count(), 4);
 }

@@ -5,6 +5,7 @@ use crate::cli::{Command, Invocation, print};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,
 };
@@ -22,14 +23,12 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
-/// On this error, `auth enable` creates and grants the root role, then retries.
-const NO_ROOT_ROLE: &str = "etcdserver: root user does not have root role";
-
+/// Enables auth. If the root user lacks the root role, creates and grants it first.
 fn enable(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "enable")?;
     let enable = || session.call(&AuthEnableRequest {});
     match enable() {
-        Err(error) if error.0.message == NO_ROOT_ROLE => {
+        Err(error) if error.0.reason() == Cause::RootRoleNotExist => {
             let root = || "root".to_string();
             let role = AuthRoleAddRequest { name: root() };
             session.call(&role)?;

@@ -133,7 +133,7 @@ async fn save(session: &Session, old: &KeyValue, value: &[u8]) -> Result<PutResp
     let (key, value, ignore_lease) = (old.key.clone(), value.to_vec().into(), old.lease != 0);
     let request = Some(Request::RequestPut(PutRequest { key, value, ignore_lease, ..Default::default() }));
     let txn = TxnRequest { compare: vec![unchanged], success: vec![RequestOp { request }], failure: Vec::new() };
-    let response = rpc::call(&session.client, &txn).await.map_err(|error| {
+    let response = rpc::paced(&session.client, &txn).await.map_err(|error| {
         let is_in_doubt = cetera_etcd::Error::from(error.0.clone()).is_transient();
         describe(&error) + if is_in_doubt { "; the value may have been saved" } else { "" }
     })?;

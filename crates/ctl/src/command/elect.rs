@@ -90,9 +90,9 @@ async fn wait_for_leader(client: &Client, name: &[u8]) -> Option<(Option<Respons
     oldest.set_sort_order(SortOrder::Ascend);
     let prefix = oldest.key.clone();
     let is_candidate = |kv: &KeyValue| is_waiter(&prefix, &kv.key);
-    let mut found: RangeResponse = rpc::call(client, &oldest).await.ok()?;
+    let mut found: RangeResponse = rpc::paced(client, &oldest).await.ok()?;
     if !found.kvs.iter().all(is_candidate) {
-        found = rpc::call(client, &RangeRequest { limit: 0, ..oldest.clone() }).await.ok()?;
+        found = rpc::paced(client, &RangeRequest { limit: 0, ..oldest.clone() }).await.ok()?;
     }
     let header = found.header;
     if let Some(leader) = found.kvs.into_iter().find(is_candidate) {

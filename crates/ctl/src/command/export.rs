@@ -12,6 +12,7 @@ use crate::transfer::{is_json, keys, open_seekable, quoted};
 use cetera_bolt::file::{Database, ReadError};
 use cetera_bolt::snapshot::{Prefix, Unavailable, check_sum};
 use cetera_etcd::raw::Destination;
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::RangeRequest;
 use output::Output;
 use prost::Message as _;
@@ -120,18 +121,18 @@ async fn from_cluster(client: &Bounded, prefix: &[u8], revision: i64, output: &m
 }
 
 fn explain(error: &rpc::Error, revision: i64, has_started: bool) -> String {
-    let text = &error.0.message;
-    if text.contains("has been compacted") && has_started {
+    let cause = error.0.reason();
+    if cause == Cause::Compacted && has_started {
         format!(
             "revision {revision} was compacted during the export; run it again, or use `snapshot save FILE` and export \
              with --snapshot FILE"
         )
-    } else if text.contains("has been compacted") {
+    } else if cause == Cause::Compacted {
         format!(
             "revision {revision} has been compacted; export it from a snapshot with --snapshot FILE. To create one \
              from a continuous backup, run `cetera backup restore URL --to-revision {revision} --output FILE`"
         )
-    } else if text.contains("future revision") {
+    } else if cause == Cause::FutureRevision {
         format!(
             "revision {revision} is a future revision; omit --rev to export the latest one, which `endpoint status -w \
              json` shows"

@@ -90,9 +90,9 @@ fn query<R: rpc::Request>(session: &Session, request: &R) -> Result<R::Response,
 
 /// Returns the TTLs of a lease, and its number of keys if the user may read them.
 async fn details(session: &Session, id: i64) -> Result<(LeaseTimeToLiveResponse, Option<usize>), rpc::Error> {
-    match rpc::call(&session.client, &LeaseTimeToLiveRequest { id, keys: true }).await {
+    match rpc::paced(&session.client, &LeaseTimeToLiveRequest { id, keys: true }).await {
         Ok(lease) => Ok((LeaseTimeToLiveResponse { keys: Vec::new(), ..lease }, Some(lease.keys.len()))),
-        Err(_) => Ok((rpc::call(&session.client, &LeaseTimeToLiveRequest { id, keys: false }).await?, None)),
+        Err(_) => Ok((rpc::paced(&session.client, &LeaseTimeToLiveRequest { id, keys: false }).await?, None)),
     }
 }
 

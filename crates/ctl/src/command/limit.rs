@@ -1,14 +1,14 @@
 //! Implements `limit set`, `limit list` and `limit remove`.
 
-use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::OsStringExt as _;
 
 use cetera_formats::{Size, printable, report_line};
 use cetera_proto::ceterapb::{Limit, LimitListRequest, LimitRemoveRequest, LimitSetRequest, LimitUsage};
+use cetera_state::usage_limits::{CLEAR, validate_client};
 use serde_json::{Value, json};
 
 use super::MAINTENANCE;
-use crate::cli::report::json_line;
+use crate::cli::report::{json_line, note};
 use crate::cli::{Command, Flag, Invocation, print, warn};
 use crate::connect::Session;
 use crate::exit::{BAD_FEATURE, Exit};
@@ -16,8 +16,10 @@ use crate::printer::columns;
 
 const PREFIX: Flag = Flag::text("prefix", "", "The keys that the limit applies to");
 const CLIENT: Flag = Flag::text("client", "", "The user, certificate name or IP address that the limit applies to");
-/// In a request, clears a value.
-const CLEAR: i64 = -1;
+const WITH_ALLOWANCE: &str = "Each existing key may still grow by up to 1KiB past a size limit. This ends rollback to \
+    releases without that allowance.";
+const WITHOUT_ALLOWANCE: &str = "existing keys cannot grow at all under a full prefix, which keeps Kubernetes from deleting \
+    pods. Set --bytes again once every member is upgraded and running; that ends rollback to older releases";
 
 pub(super) const COMMAND: Command = Command {
     usage: "limit <subcommand>",
@@ -28,7 +30,7 @@ pub(super) const COMMAND: Command = Command {
     children: &[
         Command {
             long: "Sets limits on a prefix or a client. Values that are not given stay as they are, and \"none\" clears one.
-A client's limits apply on each member separately.",
+A client's limits apply on each member separately. Setting --bytes ends rollback to older releases.",
             example: "  cetera limit set --prefix /tenant-a/ --bytes 1GiB --keys 100000
   cetera limit set --client batch --writes-per-second 200 --watches 1000",
             flags: &[
@@ -92,16 +94,9 @@ fn open(invocation: &Invocation) -> Result<Session, Exit> {
 
 fn set(invocation: &Invocation) -> Result<(), Exit> {
     let subject_only = read_subject(invocation)?;
-    // Each of these would be taken for a user name, and never match.
+    // An older server does not check this.
     let client = &subject_only.client;
-    let is_ip = |text: &str| text.parse::<IpAddr>().is_ok();
-    if client.parse::<SocketAddr>().is_ok()
-        || client.split_once('/').is_some_and(|(network, _)| is_ip(network))
-        || client.rsplit_once(" at ").is_some_and(|(_, address)| is_ip(address))
-        || client.starts_with('[') && is_ip(client.trim_matches(['[', ']']))
-    {
-        return Err(Exit::bad_args("--client takes one name, or one IP address without a port, brackets or a mask"));
-    }
+    validate_client(client).map_err(|problem| Exit::bad_args(format!("--client: {problem}")))?;
     if client == "localhost" {
         warn("localhost is taken as a user or certificate name; to limit this host, use 127.0.0.1 or ::1");
     }
@@ -137,6 +132,10 @@ fn set(invocation: &Invocation) -> Result<(), Exit> {
     }
     let session = open(invocation)?;
     let limit = session.call_own("limit", &LimitSetRequest { limit: Some(change) })?.limit.unwrap_or_default();
+    if limit.has_allowance {
+        note(WITH_ALLOWANCE);
+    }
+    warn_without_allowance([&limit]);
     let usage = LimitUsage::default();
     let values: Vec<_> =
         values(&limit, &usage).map(|(name, value, _)| format!("{name}={}", amount(name, value))).collect();
@@ -147,6 +146,12 @@ fn set(invocation: &Invocation) -> Result<(), Exit> {
         false => format!("Limited {} to {}{scope}\n", subject(&limit), values.join(" ")),
     };
     print(text.as_bytes())
+}
+
+fn warn_without_allowance<'a>(limits: impl IntoIterator<Item = &'a Limit>) {
+    if limits.into_iter().any(|limit| limit.bytes > 0 && !limit.has_allowance) {
+        warn(WITHOUT_ALLOWANCE);
+    }
 }
 
 fn remove(invocation: &Invocation) -> Result<(), Exit> {
@@ -168,6 +173,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return print(json_line(&list.to_string()).as_bytes());
     }
     response.missing.iter().for_each(|sentence| warn(report_line(sentence)));
+    warn_without_allowance(response.limits.iter().flat_map(|usage| &usage.limit));
     let lines = match session.format.is_simple() {
         true if response.limits.is_empty() => vec!["No limits are set.".to_owned()],
         true => lines(&response.limits),

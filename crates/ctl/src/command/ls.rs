@@ -10,6 +10,7 @@ use crate::transfer::client::{Bounded, describe};
 use crate::transfer::quoted;
 use crate::walk::{Folders, Walk};
 use bytes::Bytes;
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::RangeRequest;
 
 pub(super) const COMMAND: Command = Command {
@@ -105,7 +106,7 @@ async fn list(session: &Session, name: &[u8], depth: usize, flags: &Values) -> R
 
 /// Matches the text, because etcd's proxy does not preserve status codes.
 fn is_denied(error: &rpc::Error) -> bool {
-    error.0.message.contains("etcdserver: permission denied")
+    error.0.reason() == Cause::PermissionDenied
 }
 
 /// Adds an entry to a tree, after those of its folders that the `previous` key has not opened. Below

@@ -138,7 +138,7 @@ impl Mirror {
             for ops in self.transactions(&response.events) {
                 let count = ops.len() as i64;
                 let success = ops.into_iter().map(RequestOp::from).collect();
-                rpc::call(&self.destination, &TxnRequest { success, ..Default::default() }).await?;
+                rpc::paced(&self.destination, &TxnRequest { success, ..Default::default() }).await?;
                 self.total.set(self.total.get() + count);
             }
         }
@@ -155,11 +155,11 @@ impl Mirror {
         page.set_sort_target(SortTarget::Key);
         page.set_sort_order(SortOrder::Ascend);
         loop {
-            let response = rpc::call(&self.source, &page).await?;
+            let response = rpc::paced(&self.source, &page).await?;
             let last = response.kvs.last().map(|kv| kv.key.clone());
             for kv in response.kvs {
                 let put = PutRequest { key: self.renamed(&kv.key).into(), value: kv.value, ..Default::default() };
-                rpc::call(&self.destination, &put).await?;
+                rpc::paced(&self.destination, &put).await?;
                 self.total.set(self.total.get() + 1);
             }
             match last {

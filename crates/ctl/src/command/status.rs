@@ -33,19 +33,19 @@ Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint rep
 
 const RETRY: Duration = Duration::from_millis(500);
 const NO_PREFIX: &str = "To see the responsible prefix, run this command as root against a client port.";
-const NO_PAGE: &str = "HTTP status 404";
 
 /// The reason that an endpoint gave no status.
 #[derive(Debug)]
 struct Failure {
     message: String,
+    lacks_page: bool,
     /// The ID of the endpoint's cluster, if it has no status page but names one.
     cluster_id: Option<String>,
 }
 
 impl From<String> for Failure {
     fn from(message: String) -> Self {
-        Self { message, cluster_id: None }
+        Self { message, lacks_page: false, cluster_id: None }
     }
 }
 
@@ -104,8 +104,7 @@ fn add(status: &mut Value, condition: Condition, text: String) {
 
 async fn find(session: &Session) -> Result<Value, String> {
     let mut errors = Vec::new();
-    let mut status = ask(session, &session.endpoints, &mut errors).await;
-    let lacks_page = errors.iter().any(|error| error.contains(NO_PAGE));
+    let (mut status, lacks_page) = ask(session, &session.endpoints, &mut errors).await;
     // During a migration, an etcd member can still name the Cetera members.
     if status.is_none()
         && lacks_page
@@ -113,7 +112,7 @@ async fn find(session: &Session) -> Result<Value, String> {
     {
         let urls = list.members.into_iter().flat_map(|member| member.client_urls);
         status =
-            ask(session, &urls.filter(|url| !session.endpoints.contains(url)).collect::<Vec<_>>(), &mut errors).await;
+            ask(session, &urls.filter(|url| !session.endpoints.contains(url)).collect::<Vec<_>>(), &mut errors).await.0;
     }
     let hint = match lacks_page {
         true => "gRPC proxies, etcd and older releases have no such report, so name a member or use `endpoint health`",
@@ -122,14 +121,20 @@ async fn find(session: &Session) -> Result<Value, String> {
     status.ok_or_else(|| format!("no endpoint reported the cluster's status; {hint}\n  {}", errors.join("\n  ")))
 }
 
-/// Asks all endpoints at once, and combines their answers.
-async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) -> Option<Value> {
+/// Asks all endpoints at once, and combines their answers. Also returns whether any has no status page.
+async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) -> (Option<Value>, bool) {
     let get = async |endpoint: &String| {
         let tls = session.config.effective_tls();
         let page = http::get(endpoint, Some(&tls), "/cetera/status");
         let page = tokio::time::timeout(session.config.command_timeout, page).await.unwrap_or(Err("timed out".into()));
-        if let Some(error) = page.as_ref().err().filter(|error| error.to_string().contains(NO_PAGE)) {
-            return Err(Failure { message: error.to_string(), cluster_id: identify(session, endpoint).await? });
+        if let Err(error) = &page
+            && http::is_not_found(&**error)
+        {
+            return Err(Failure {
+                message: error.to_string(),
+                lacks_page: true,
+                cluster_id: identify(session, endpoint).await?,
+            });
         }
         let status = serde_json::from_slice::<Value>(&page.map_err(|error| error.to_string())?).unwrap_or_default();
         if status["summary"].is_string() { Ok(status) } else { Err("the response is not a status".to_owned().into()) }
@@ -138,7 +143,7 @@ async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) 
     errors.extend(
         responses.iter().filter_map(|(endpoint, it)| Some(format!("{endpoint}: {}", it.as_ref().err()?.message))),
     );
-    combine(&responses)
+    (combine(&responses), responses.iter().any(|(_, it)| it.as_ref().is_err_and(|failure| failure.lacks_page)))
 }
 
 /// Returns the cluster ID of an endpoint without a status page, such as an etcd member. Fails if it serves no cluster.
@@ -186,7 +191,7 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
             Some(format!("{endpoint} and {first} belong to different clusters. Correct --endpoints."))
         }
         // etcd members, older releases and proxies have no such page.
-        Err(error) if error.message.contains(NO_PAGE) || chosen["healthy"] != true => None,
+        Err(error) if error.lacks_page || chosen["healthy"] != true => None,
         Err(error) => Some(format!("{endpoint} did not report its status: {}.", error.message)),
     });
     let (objections, mut status): (Vec<_>, _) = (objections.collect(), chosen.clone());
@@ -214,17 +219,17 @@ mod tests {
         let status = |cluster: &str, healthy: bool| {
             Ok(json!({"cluster": cluster, "healthy": healthy, "quorum": true, "summary": "", "details": []}))
         };
-        let failure = |message: &str, cluster_id: Option<&str>| {
-            Err(Failure { message: message.to_owned(), cluster_id: cluster_id.map(str::to_owned) })
+        let failure = |lacks_page, cluster_id: Option<&str>| {
+            Err(Failure { message: "failed".to_owned(), lacks_page, cluster_id: cluster_id.map(str::to_owned) })
         };
         let cases = [
             (status("a", true), true),
-            (failure(NO_PAGE, None), true),
-            (failure(NO_PAGE, Some("a")), true),
-            (failure(NO_PAGE, Some("b")), false),
+            (failure(true, None), true),
+            (failure(true, Some("a")), true),
+            (failure(true, Some("b")), false),
             (status("b", true), false),
             (status("a", false), false),
-            (failure("connection refused", None), false),
+            (failure(false, None), false),
         ];
         let (one, two) = ("one".to_owned(), "two".to_owned());
         for (second, is_healthy) in cases {

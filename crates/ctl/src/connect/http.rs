@@ -4,10 +4,11 @@ use bytes::Bytes;
 use cetera_etcd::Tls;
 use cetera_etcd::raw::ParsedEndpoint;
 use http_body_util::{BodyExt, Empty};
-use hyper::Request;
 use hyper::header::HOST;
+use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use std::error::Error;
+use std::fmt;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -15,6 +16,22 @@ use tokio::time::timeout;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// A longer body is truncated.
 const MAX_BYTES: usize = 16 << 20;
+
+#[derive(Debug)]
+struct Unsuccessful(StatusCode);
+
+impl fmt::Display for Unsuccessful {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "HTTP status {}", self.0)
+    }
+}
+
+impl Error for Unsuccessful {}
+
+/// Returns whether an error of [`get`] means that the server has no such page.
+pub(crate) fn is_not_found(error: &(dyn Error + 'static)) -> bool {
+    error.downcast_ref::<Unsuccessful>().is_some_and(|it| it.0 == StatusCode::NOT_FOUND)
+}
 
 /// Returns the page at `path`. An endpoint without a scheme uses `tls` if set.
 pub async fn get(endpoint: &str, tls: Option<&Tls>, path: &str) -> Result<Vec<u8>, Box<dyn Error>> {
@@ -26,7 +43,7 @@ pub async fn get(endpoint: &str, tls: Option<&Tls>, path: &str) -> Result<Vec<u8
     let request = Request::get(path).header(HOST, endpoint.authority).body(Empty::<Bytes>::new())?;
     let mut response = timeout(READ_TIMEOUT, sender.send_request(request)).await??;
     if !response.status().is_success() {
-        return Err(format!("HTTP status {}", response.status()).into());
+        return Err(Unsuccessful(response.status()).into());
     }
     let mut body = Vec::new();
     while body.len() < MAX_BYTES

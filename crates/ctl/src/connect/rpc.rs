@@ -9,12 +9,18 @@ use bytes::Bytes;
 use cetera_etcd::raw::{RawWatcher, RetryPolicy, Status, is_read_only};
 use cetera_etcd::{Client, Code, FailedAttempt, prefix_end};
 use cetera_formats as go;
+use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::{self, FoldersRequest, FoldersResponse};
 use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
 use cetera_proto::etcdserverpb::{self as pb, WatchResponse};
 use cetera_proto::services::MethodId;
 use prost::Message;
 use std::fmt;
+use std::time::Duration;
+
+/// The first and the longest pause after a rate limit. The lowest rate allows a request every second.
+const PACE_MIN: Duration = Duration::from_millis(20);
+const PACE_MAX: Duration = Duration::from_millis(500);
 
 /// The request message of a unary RPC.
 pub(crate) trait Request: Message {
@@ -105,8 +111,21 @@ pub(crate) async fn call<R: Request>(client: &Client, request: &R) -> Result<R::
     Ok(client.call_raw(R::METHOD, retry, request).await?)
 }
 
+/// Like [`call`], but waits for as long as a rate limit rejects the request, which then has had no effect. Commands
+/// that need several requests use this, because a rerun would meet the same limit.
+pub(crate) async fn paced<R: Request>(client: &Client, request: &R) -> Result<R::Response, Error> {
+    let mut pause = PACE_MIN;
+    loop {
+        match PACED.scope((), call(client, request)).await {
+            Err(error) if error.0.reason() == Cause::RateLimited => tokio::time::sleep(pause).await,
+            result => return result,
+        }
+        pause = PACE_MAX.min(2 * pause);
+    }
+}
+
 pub(crate) async fn get(client: &Client, key: impl Into<Bytes>) -> Result<pb::RangeResponse, Error> {
-    call(client, &pb::RangeRequest { key: key.into(), ..Default::default() }).await
+    paced(client, &pb::RangeRequest { key: key.into(), ..Default::default() }).await
 }
 
 /// The smallest possible key. As a range end, it means "no upper bound".
@@ -130,10 +149,10 @@ pub(crate) async fn next_response(watcher: &mut RawWatcher) -> Result<Option<Wat
 /// Returns the reason if this response ends its watch (clientv3 `WatchResponse.Err`).
 pub(crate) fn watch_error(response: &WatchResponse) -> Option<String> {
     if response.compact_revision != 0 {
-        return Some("etcdserver: mvcc: required revision has been compacted".to_string());
+        return Some(Cause::Compacted.message().to_string());
     }
     response.canceled.then(|| match response.cancel_reason.as_str() {
-        "" => "etcdserver: mvcc: required revision is a future revision".to_string(),
+        "" => Cause::FutureRevision.message().to_string(),
         reason if response.created => reason.to_string(),
         reason => Error(Status::new(Code::FailedPrecondition, reason)).to_string(),
     })
@@ -199,6 +218,7 @@ pub(crate) fn concurrency_error(error: cetera_etcd::Error) -> Exit {
 
 tokio::task_local! {
     static QUIET: ();
+    static PACED: ();
 }
 
 /// Runs requests that etcdctl does not send, without clientv3's log of failed attempts.
@@ -222,7 +242,8 @@ pub(super) fn on_failed_attempt(failed: &FailedAttempt<'_>) {
 
 /// Logs the warning that clientv3 logs for every failed attempt.
 pub(super) fn log_failed_attempt(endpoint: &str, method: &str, attempt: u32, error: &Error) {
-    if QUIET.try_with(|()| ()).is_ok() || (error.0.unreachable && crate::program::is_cetera()) {
+    let is_paced = PACED.try_with(|()| error.0.reason() == Cause::RateLimited).unwrap_or(false);
+    if is_paced || QUIET.try_with(|()| ()).is_ok() || (error.0.unreachable && crate::program::is_cetera()) {
         return;
     }
     let text = |s: &str| go::json_string(s.as_bytes());

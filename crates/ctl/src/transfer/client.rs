@@ -31,17 +31,16 @@ impl Bounded {
 
     /// Sends a request whose response has at most `keys` pairs.
     pub(crate) async fn call<R: rpc::Request>(&self, request: &R, keys: usize) -> Result<R::Response, rpc::Error> {
-        match rpc::call(&self.several, request).await {
-            Err(error) if keys == 1 && is_too_large(&error) => rpc::call(&self.single, request).await,
+        match rpc::paced(&self.several, request).await {
+            Err(error) if keys == 1 && is_too_large(&error) => rpc::paced(&self.single, request).await,
             result => result,
         }
     }
 }
 
-/// Returns whether a request or its response exceeded a limit of the client, a proxy or the server. Matches the text,
-/// because etcd's proxy does not preserve status codes.
+/// Returns whether a request or its response exceeded a limit of the client, a proxy or the server.
 pub(crate) fn is_too_large(error: &rpc::Error) -> bool {
-    ["larger than max", "request is too large", "too many operations"].iter().any(|text| error.0.message.contains(text))
+    error.0.reason().is_too_large()
 }
 
 /// Describes a failed request, with the remedy for connection problems and timeouts.

@@ -111,5 +111,5 @@ fn watch(session: &Session, key: &Bytes, start_revision: i64) -> RawWatcher {
 
 async fn read(session: &Session, key: &Bytes, revision: i64) -> Result<RangeResponse, Exit> {
     let get = RangeRequest { key: key.clone(), revision, ..Default::default() };
-    rpc::quietly(rpc::call(&session.client, &get)).await.map_err(|error| Exit::error(describe(&error)))
+    rpc::quietly(rpc::paced(&session.client, &get)).await.map_err(|error| Exit::error(describe(&error)))
 }

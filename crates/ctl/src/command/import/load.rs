@@ -11,6 +11,7 @@ use super::summary::{Outcome, Summary};
 use crate::connect::rpc;
 use crate::transfer::client::{Bounded, describe, is_too_large};
 use crate::transfer::{Ticker, quoted};
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::response_op::Response;
@@ -71,7 +72,7 @@ impl Loader {
                 Ok(false) if may_retry => self.batch_keys = count.div_ceil(2),
                 Ok(false) => return Err(format!("{}: another client keeps creating and deleting it", locate(batch))),
                 Err(error) if count > 1 && is_too_large(&error) => self.batch_keys = count / 2,
-                Err(error) if may_retry && error.0.message.contains("lease not found") => self.leases.clear(),
+                Err(error) if may_retry && error.0.reason() == Cause::LeaseNotFound => self.leases.clear(),
                 Err(error) if may_retry && is_retryable(&error) => tokio::time::sleep(RETRY_DELAY).await,
                 Err(error) => return Err(format!("{}: {}", locate(batch), explain(&error))),
             }
@@ -188,15 +189,14 @@ fn op(request: Request) -> RequestOp {
 /// Returns whether the cluster is briefly unavailable or overloaded. A request that used up its timeout is final.
 fn is_retryable(error: &rpc::Error) -> bool {
     let status = &error.0;
-    status.code != cetera_etcd::Code::DeadlineExceeded
-        && (status.is_transient() || status.message.contains("too many requests"))
+    status.code != cetera_etcd::Code::DeadlineExceeded && (status.is_transient() || status.reason().is_throttled())
 }
 
 /// Returns whether a failed write may have been applied, as opposed to being rejected.
 fn may_have_applied(error: &rpc::Error) -> bool {
     let status = &error.0;
-    let is_rejected = status.is_etcd() && !status.is_transient() && !status.message.contains("timed out");
-    !(is_rejected || status.never_processed || is_too_large(error))
+    let is_rejected = status.is_etcd() && !status.is_transient() && !status.reason().is_timeout();
+    status.reason() == Cause::ResponseTooLarge || !(is_rejected || status.never_processed || is_too_large(error))
 }
 
 fn locate(batch: &[Item]) -> String {
@@ -208,7 +208,7 @@ fn locate(batch: &[Item]) -> String {
 }
 
 fn explain(error: &rpc::Error) -> String {
-    if error.0.message.contains("permission denied") {
+    if error.0.reason() == Cause::PermissionDenied {
         format!("{error}; the user needs read and write permission for every key, and for other keys on their leases")
     } else if is_too_large(error) {
         format!("{error}; raise --max-request-bytes on the server, and the message size limits of the client or proxy")

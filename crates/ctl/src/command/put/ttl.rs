@@ -1,7 +1,7 @@
 //! Implements `put --ttl`, which attaches the key to a new lease.
 
 use crate::cli::Values;
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::Exit;
 use crate::printer::Output;
 use cetera_etcd::Code;
@@ -34,7 +34,7 @@ pub(super) fn put(session: &Session, put: PutRequest, ttl: i64) -> Result<PutRes
     // Reject an unsupported output format before anything changes.
     session.format.text(&Output::Put(&PutResponse::default()))?;
     let id = session.call(&LeaseGrantRequest { ttl, id: 0 })?.id;
-    session.call(&PutRequest { lease: id, ..put }).map_err(|error| {
+    session.block_on(rpc::paced(&session.client, &PutRequest { lease: id, ..put })).map_err(|error| {
         // If the put took effect, or still may, revoking the lease would delete the key early.
         let is_unused = !matches!(error.0.code, Code::DeadlineExceeded | Code::Unavailable | Code::Canceled)
             && session.call(&LeaseTimeToLiveRequest { id, keys: true }).is_ok_and(|lease| lease.keys.is_empty());
