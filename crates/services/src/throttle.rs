@@ -89,7 +89,8 @@ impl<N: NodeAccess> Context<N> {
                 .filter(|_| !prev_kv || may(Requirement::Read { key, range_end })),
             Request::Compact(&CompactionRequest { revision, .. }) => {
                 let frees = view.compacted() < revision && revision <= view.revision() && may(Requirement::Root);
-                frees.then(|| Cost::Release(id_of(revision)))
+                // No key has this subrevision, so the ID differs from that of any delete.
+                frees.then(|| Cost::Release(id_of((revision, -1_i64))))
             }
             Request::Put => None,
         };
