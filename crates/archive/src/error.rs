@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::store::StoreError;
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]
     Store(StoreError),
@@ -14,12 +14,53 @@ pub enum Error {
     /// The object at `path` cannot be decrypted with the given keys.
     #[error("cannot decrypt {path}: {cause}")]
     Key { path: String, cause: String },
+    /// The temporary files of a restore cannot be used.
+    #[error("{}", self.explain(Flags::COMMAND))]
+    Scratch(String),
+    /// `cause` prevents restoring `target`. `nearest` describes the points that can be restored.
+    #[error("{}", self.explain(Flags::COMMAND))]
+    Unrestorable { target: String, cause: Box<Error>, nearest: String },
     /// Any other failure, as a complete message.
     #[error("{0}")]
     Other(String),
 }
 
+/// The flags that a program offers to fix an error.
+#[derive(Copy, Clone, Debug)]
+pub struct Flags {
+    pub key_file: &'static str,
+    pub temp_dir: Option<&'static str>,
+}
+
+impl Flags {
+    /// The flags of `cetera backup`.
+    pub const COMMAND: Flags = Flags { key_file: "--key-file", temp_dir: Some("--temp-dir") };
+}
+
 impl Error {
+    /// Describes the error, with the flag that fixes it if there is one.
+    pub fn explain(&self, flags: Flags) -> String {
+        match self {
+            Self::Key { .. } => format!("{self} in {}", flags.key_file),
+            Self::Scratch(cause) => {
+                let alternative = flags.temp_dir.map(|flag| format!(" or set {flag}")).unwrap_or_default();
+                format!("cannot use the temporary files: {cause}; free some space{alternative}")
+            }
+            Self::Unrestorable { target, cause, nearest } => {
+                format!("cannot restore {target}: {}; {nearest}", cause.explain(flags))
+            }
+            _ => self.to_string(),
+        }
+    }
+
+    /// Returns whether [`Error::explain`] says how to fix the cause.
+    pub fn has_advice(&self) -> bool {
+        match self {
+            Self::Unrestorable { cause, .. } => cause.has_advice(),
+            _ => matches!(self, Self::Key { .. } | Self::Scratch(_)),
+        }
+    }
+
     pub fn corrupt(path: &str, cause: impl fmt::Display) -> Self {
         Self::Corrupt { path: path.to_owned(), cause: cause.to_string() }
     }

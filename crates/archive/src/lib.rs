@@ -27,4 +27,9 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use self::{codec::Cipher, error::Error, source::Source, store::Store};
+pub use self::{
+    codec::Cipher,
+    error::{Error, Flags},
+    source::Source,
+    store::Store,
+};

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use cetera_etcd::raw::Status;
 use cetera_etcd::{Client, Code};
+use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::MigrationStatusResponse;
 use cetera_proto::etcdserverpb::{self as pb, MemberListRequest, MemberListResponse, StatusResponse};
 use cetera_proto::services::MethodId;
@@ -218,7 +219,7 @@ async fn log_in(session: &Session, clients: &[&Client]) -> Result<Option<String>
     for client in clients {
         match call::<pb::AuthenticateResponse>(client, MethodId::Authenticate, request.clone()).await {
             Ok(response) => return Ok(Some(response.token)),
-            Err(error) if error.message.contains("authentication is not enabled") => return Ok(None),
+            Err(error) if error.reason() == Cause::AuthNotEnabled => return Ok(None),
             Err(error) if is_denied(&error) => return Err(error),
             Err(error) => outcome = Err(error),
         }

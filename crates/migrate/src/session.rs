@@ -7,6 +7,7 @@ use cetera_args::{Flag, Invocation, Values};
 use cetera_ctl::connect::{self, Config, GLOBAL_FLAGS};
 use cetera_etcd::raw::{RetryPolicy, Status};
 use cetera_etcd::{Client, Code};
+use cetera_proto::cause::Cause;
 use cetera_proto::services::MethodId;
 use prost::Message;
 use tokio::runtime::{Builder, Runtime};
@@ -82,7 +83,7 @@ pub(crate) async fn call<R: Message + Default>(
 /// Returns whether a member refused a request because of its credentials.
 pub(crate) fn is_denied(status: &Status) -> bool {
     // etcd 3.5 returns some of these errors with the code Unknown.
-    let texts = ["user name is empty", "permission denied", "authentication failed", "invalid auth token"];
-    matches!(status.code, Code::PermissionDenied | Code::Unauthenticated)
-        || texts.iter().any(|text| !status.local && status.message.contains(text))
+    let causes =
+        [Cause::UserEmpty, Cause::PermissionDenied, Cause::AuthFailed, Cause::NoPasswordUser, Cause::InvalidAuthToken];
+    matches!(status.code, Code::PermissionDenied | Code::Unauthenticated) || causes.contains(&status.reason())
 }

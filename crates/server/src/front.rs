@@ -42,6 +42,7 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use cetera_json_api::inspect_request;
 pub(crate) use cetera_net::grpc as message;
+use cetera_proto::cause::Cause;
 use cetera_proto::services::Kind;
 use cetera_services::budget::Budget;
 use cetera_services::status::{Code, other};
@@ -225,7 +226,7 @@ impl Frontend {
     /// Records a completed call in the metrics and request logs.
     fn handled(&self, call: &mut Call, status: &Status, now: Instant) {
         self.counters.handled(call.method, status.code);
-        if status.message == cetera_services::status::Error::RequestTooManyRequests.row().1 {
+        if Cause::of(&status.message) == Cause::TooManyRequests {
             self.memory.rejected.note(LimitKind::Queue);
         }
         self.executed(call, status, now);

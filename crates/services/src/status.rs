@@ -2,6 +2,7 @@
 
 use cetera_mvcc::{MvccError, RESPONSE_BYTES_MAX};
 use cetera_node::event::Rejection;
+use cetera_proto::cause::{Cause, RESPONSE_TOO_LARGE};
 pub use cetera_proto::grpc::Code;
 use cetera_proto::grpc::FrameError;
 use cetera_state::auth::AuthError;
@@ -222,13 +223,13 @@ pub fn malformed_of_stream(_: &prost::DecodeError) -> Status {
     other(Code::Internal, text)
 }
 
-/// Returns whether a call failed for lack of a valid login or a permission. The text decides, because several of these
+/// Returns whether a call failed for lack of a valid login or a permission. The cause decides, because some of these
 /// errors have general codes, and locks and elections report all of them as `Unknown`.
 pub fn is_denial(status: &Status) -> bool {
-    use Error as E;
-    let denials = [E::PermissionDenied, E::InvalidAuthToken, E::UserEmpty, E::UserNotFound, E::AuthOldRevision];
+    let cause = Cause::of(&status.message);
     [Code::PermissionDenied, Code::Unauthenticated].iter().any(|code| *code as u32 == status.code)
-        || denials.iter().any(|error| error.row().1 == status.message)
+        || cause.needs_login()
+        || matches!(cause, Cause::PermissionDenied | Cause::UserNotFound)
 }
 
 /// Returns false if the services have ended a call with a status that shows that it has changed nothing.
@@ -243,16 +244,14 @@ pub fn may_have_run(status: &Status) -> bool {
     is_too_long(status) || !is_rejection(code) && !is_denial(status)
 }
 
-const TOO_LONG: &str = "grpc: trying to send message larger than max";
-
 /// Returns grpc-go's status for a response of `len` bytes that exceeds the message size limit.
 pub fn too_long(len: usize) -> Status {
-    other(Code::ResourceExhausted, format!("{TOO_LONG} ({len} vs. {RESPONSE_BYTES_MAX})"))
+    other(Code::ResourceExhausted, format!("{RESPONSE_TOO_LARGE} ({len} vs. {RESPONSE_BYTES_MAX})"))
 }
 
 /// Returns whether `status` came from [`too_long`], which means that the request itself succeeded.
 pub fn is_too_long(status: &Status) -> bool {
-    status.code == Code::ResourceExhausted as u32 && status.message.starts_with(TOO_LONG)
+    status.code == Code::ResourceExhausted as u32 && Cause::of(&status.message) == Cause::ResponseTooLarge
 }
 
 #[cfg(test)]

@@ -87,16 +87,13 @@ impl Reader<'_> {
     }
 }
 
-/// The end of an error about temporary files. A program without that flag removes it.
-pub const TEMP_DIR_ADVICE: &str = " or set --temp-dir";
-
 pub(super) fn scratch_error(error: impl Display) -> Error {
-    Error::other(format!("cannot use the temporary files: {error}; free some space{TEMP_DIR_ADVICE}"))
+    Error::Scratch(error.to_string())
 }
 
 /// Describes an error, with the flag that fixes it if there is one.
 pub(super) fn explain(error: &Error) -> String {
-    if matches!(error, Error::Key { .. }) { format!("{error} in --key-file") } else { error.to_string() }
+    error.explain(crate::Flags::COMMAND)
 }
 
 /// Returns whether an error concerns one object, so that other objects may still be usable.
@@ -104,6 +101,6 @@ pub(super) fn is_damage(error: &Error) -> bool {
     match error {
         Error::Corrupt { .. } | Error::Key { .. } => true,
         Error::Store(error) => error.kind != StoreErrorKind::Unavailable,
-        Error::Other(_) => false,
+        Error::Scratch(_) | Error::Unrestorable { .. } | Error::Other(_) => false,
     }
 }

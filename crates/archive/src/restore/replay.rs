@@ -28,7 +28,7 @@ const STEP_RECORDS: usize = 1 << 16;
 const GARBAGE_SEGMENTS: u64 = 4;
 
 /// Sees the state at every index, possibly more than once, with the latest mark at or before it and the next mark if
-/// that is known. An error is a mismatch unless it is [`Error::Other`].
+/// that is known. An error is a mismatch unless it is [`Error::Scratch`] or [`Error::Other`].
 pub(super) type Visit<'a> = dyn FnMut(&mut State, Mark, Option<Mark>) -> Result<ControlFlow<()>, Error> + 'a;
 
 /// The reason that a replay ended early.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::archive::{Archive, Gap, gaps, time_text};
-use super::reader::{Observer, Reader, explain};
+use super::reader::{Observer, Reader};
 use super::timeline;
 use crate::Error;
 use crate::catalog::{Base, Catalog, Window};
@@ -114,7 +114,7 @@ impl Plan<'_> {
         let after = usable().map(|base| base.manifest.mark).find(|mark| mark.index > index);
         let point = |mark| (catalog.number, mark);
         let nearest = archive.nearest(before.map(point), after.map(point));
-        Error::other(format!("cannot restore {target}: {}; {nearest}", explain(error)))
+        Error::Unrestorable { target: target.to_string(), cause: Box::new(error.clone()), nearest }
     }
 }
 

@@ -24,6 +24,29 @@ pub(super) struct Failure {
     cause: String,
 }
 
+/// A complete message that passes through the HTTP or TLS library.
+#[derive(Debug)]
+pub(super) struct Described(pub(super) String);
+
+impl Described {
+    pub(super) fn certificate(refusal: &cetera_pki::Refusal) -> Self {
+        let advice = match refusal {
+            cetera_pki::Refusal::Authority(_) => "; for a private CA or a self-signed certificate, set AWS_CA_BUNDLE",
+            _ => "",
+        };
+        let reason = refusal.to_string();
+        Self(format!("TLS failed: {}{advice}", reason.trim_start_matches("failed to verify certificate: x509: ")))
+    }
+}
+
+impl fmt::Display for Described {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl Error for Described {}
+
 /// The refusals that the S3 client works around.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum Refusal {
@@ -109,7 +132,14 @@ impl From<object_store::Error> for Failure {
 }
 
 fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(Some(error), |&error| error.source())
+    std::iter::successors(Some(error), |&error| {
+        // The `source` methods of these two types skip the errors that they wrap.
+        match (error.downcast_ref::<io::Error>(), error.downcast_ref()) {
+            (Some(io), _) => io.get_ref().map(|inner| inner as &dyn Error),
+            (_, Some(rustls::Error::Other(other))) => Some(&*other.0 as &dyn Error),
+            _ => error.source(),
+        }
+    })
 }
 
 fn innermost(error: &(dyn Error + 'static)) -> String {
@@ -119,18 +149,14 @@ fn innermost(error: &(dyn Error + 'static)) -> String {
 fn describe_transport(error: &HttpError) -> Failure {
     // This text comes from the operating system, or from the HTTP or TLS library.
     let detail = innermost(error);
-    Failure::unavailable(match (error.kind(), detail.split_once("x509: ")) {
+    let has_io = |kind| chain(error).filter_map(|error| error.downcast_ref::<io::Error>()).any(|io| io.kind() == kind);
+    Failure::unavailable(match (error.kind(), chain(error).find_map(|error| error.downcast_ref::<rustls::Error>())) {
         (HttpErrorKind::Timeout, _) => "timed out connecting to the endpoint".to_owned(),
-        (_, Some((_, why))) if why.contains("unknown authority") => {
-            format!("TLS failed: {why}; for a private CA or a self-signed certificate, set AWS_CA_BUNDLE")
-        }
-        (_, Some((_, why))) => format!("TLS failed: {why}"),
-        _ if detail.starts_with("cannot resolve") => detail,
-        _ if detail.contains("corrupt message") => "TLS failed; if the endpoint has no TLS, use http://".to_owned(),
-        _ if ["certificate", "fatal alert", "handshake"].iter().any(|word| detail.contains(word)) => {
-            format!("TLS failed: {detail}")
-        }
-        _ if detail.contains("Connection refused") => "connection refused by the endpoint".to_owned(),
+        _ if chain(error).any(|error| error.is::<Described>()) => detail,
+        (_, Some(rustls::Error::InvalidMessage(_))) => "TLS failed; if the endpoint has no TLS, use http://".to_owned(),
+        (_, Some(_)) => format!("TLS failed: {detail}"),
+        (HttpErrorKind::Connect, _) if has_io(io::ErrorKind::UnexpectedEof) => format!("TLS failed: {detail}"),
+        _ if has_io(io::ErrorKind::ConnectionRefused) => "connection refused by the endpoint".to_owned(),
         (HttpErrorKind::Connect, _) => format!("cannot connect to the endpoint: {detail}"),
         _ => format!("the connection failed: {detail}"),
     })

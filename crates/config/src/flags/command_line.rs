@@ -7,6 +7,11 @@ use cetera_formats::{redact_flag, redact_value};
 use super::{Kind, Note, Origin, REDACTED, Stop, Values, shown};
 
 impl Values {
+    /// Returns whether a flag without an inline value consumes the next argument, or `None` if there is no such flag.
+    pub fn takes_value(&self, name: &str) -> Option<bool> {
+        self.target(name).map(|target| !target.is_ignored() && target.kind() != Kind::Bool)
+    }
+
     /// Parses the arguments that follow the program name.
     pub fn parse(&mut self, arguments: &[OsString], notes: &mut Vec<Note>) -> Result<(), Stop> {
         let mut rest = arguments.iter().map(|argument| argument.to_string_lossy().into_owned());

@@ -109,8 +109,9 @@ fn accepted(subject: &str, arguments: &[OsString], findings: &mut Findings) -> V
             continue;
         };
         let next = arguments.get(at + 1).filter(|_| !argument.contains('='));
+        let takes_value = Values::defaults().takes_value(name).filter(|_| !argument.starts_with("---"));
         let takes_next = match (parse(&arguments[at..=at]), next) {
-            (Err(Stop::Usage(error)), Some(_)) if error.starts_with("flag needs an argument") => true,
+            (Err(_), Some(_)) if takes_value == Some(true) => true,
             (Err(_), Some(next)) => !next.to_string_lossy().starts_with('-'),
             _ => false,
         };
@@ -118,23 +119,21 @@ fn accepted(subject: &str, arguments: &[OsString], findings: &mut Findings) -> V
         at += words.len();
         match parse(words) {
             Ok(()) => kept.extend_from_slice(words),
-            Err(stop) => reject(subject, name, &stop, findings),
+            Err(_) => reject(subject, name, takes_value.is_some(), findings),
         }
     }
     kept
 }
 
-fn reject(subject: &str, name: &str, stop: &Stop, findings: &mut Findings) {
-    let (problem, remedy) = match stop {
+fn reject(subject: &str, name: &str, is_known: bool, findings: &mut Findings) {
+    let (problem, remedy) = match is_known {
         _ if V2_FLAGS.contains(&name) => (
             "needs the v2 API",
             "Move any v2 clients and data to the v3 API, then remove the flag. Discovery flags are only needed to \
              bootstrap a cluster.",
         ),
-        Stop::Usage(error) if error.starts_with("invalid") || error.starts_with("flag needs") => {
-            ("has a missing or invalid value", "Correct the value; `cetera --help-all` describes each flag.")
-        }
-        _ => ("is not a server flag", "Remove the flag, or correct its name; `cetera --help-all` lists the flags."),
+        true => ("has a missing or invalid value", "Correct the value; `cetera --help-all` describes each flag."),
+        false => ("is not a server flag", "Remove the flag, or correct its name; `cetera --help-all` lists the flags."),
     };
     let name = cetera_formats::redact_flag(name);
     findings.add(Blocker, "flag-rejected", subject, &format!("--{name} {problem}, so Cetera would not start."), remedy);

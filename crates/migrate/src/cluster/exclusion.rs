@@ -3,9 +3,10 @@
 //! Their lag and hashes are only symptoms, so the commands report the cause instead.
 
 use cetera_interop::support::{UnsupportedPeer, check_peer};
+use cetera_proto::cause::Cause;
 use cetera_state::version::Version;
 
-use super::member::{Exclusion, OTHER_HISTORY};
+use super::member::Exclusion;
 use super::{Cluster, Hash, Implementation, Member, Phase, Role};
 use crate::findings::Findings;
 use crate::findings::Severity::Blocker;
@@ -80,7 +81,7 @@ impl Cluster {
 }
 
 fn is_isolated(member: &Member) -> bool {
-    member.status.iter().flat_map(|status| &status.errors).any(|error| error.ends_with(OTHER_HISTORY))
+    member.status.iter().flat_map(|status| &status.errors).any(|error| Cause::of(error) == Cause::OtherHistory)
 }
 
 fn unsupported(member: &Member) -> Option<UnsupportedPeer> {

@@ -1,6 +1,7 @@
 //! Compares the voters' HashKV results at one revision.
 
 use cetera_etcd::raw::Status;
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::{HashKvRequest, HashKvResponse};
 use cetera_proto::services::MethodId;
 use futures_util::future::join_all;
@@ -31,7 +32,7 @@ impl Cluster {
             let is_idle = attempt == 1 && revisions().min() == revisions().max();
             let revision = if is_idle { 0 } else { revisions().min().unwrap_or(0) };
             samples = join_all(members.iter().map(|member| sample(session, member, revision))).await;
-            let is_compacted = |error: &Status| error.message.contains("compacted");
+            let is_compacted = |error: &Status| error.reason() == Cause::Compacted;
             let hashed: Vec<_> = samples.iter().flatten().copied().collect();
             if is_comparable(&hashed) && !samples.iter().any(|sample| sample.as_ref().is_err_and(is_compacted)) {
                 self.hash_revision = hashed.first().map(|sample| sample.revision);

@@ -2,15 +2,13 @@
 
 use cetera_etcd::Client;
 use cetera_interop::support::UnsupportedPeer;
+use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::migration_member::{self as reported, Agreement};
 use cetera_proto::ceterapb::{MigrationMember, MigrationStatusResponse};
 use cetera_proto::etcdserverpb::{self as pb, StatusResponse};
 use serde_json::{Value, json};
 
 use super::probe::{Implementation, Probe, status};
-
-/// Ends both the status error of an isolated member and a Cetera member's report about a member that it ignores.
-pub(super) const OTHER_HISTORY: &str = "a different cluster history";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Exclusion {
@@ -114,7 +112,7 @@ impl Member {
             reported::Implementation::Cetera => Some(Implementation::Cetera),
         });
         self.is_fenced |= report.fenced;
-        let has_other_history = report.problem.ends_with(OTHER_HISTORY);
+        let has_other_history = Cause::of(&report.problem) == Cause::OtherHistory;
         self.has_other_history |= has_other_history;
         if self.problem.is_empty() && !has_other_history {
             self.problem.clone_from(&report.problem);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cetera_etcd::raw::Status;
 use cetera_etcd::{Client, Code};
+use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::{MigrationStatusRequest, MigrationStatusResponse};
 use cetera_proto::etcdserverpb::{StatusRequest, StatusResponse};
 use cetera_proto::services::MethodId;
@@ -67,7 +68,7 @@ impl Probe {
         };
         probe.implementation = match &report {
             // Earlier releases of Cetera lack the service too.
-            Err(error) if error.code == Code::Unimplemented || error.message.contains("not supported for learner") => {
+            Err(error) if error.code == Code::Unimplemented || error.reason() == Cause::NotSupportedForLearner => {
                 let is_cetera = probe.json(session, "/cetera/state").await["state_hash"].is_string();
                 Some(if is_cetera { Implementation::Cetera } else { Implementation::Etcd })
             }
@@ -102,7 +103,7 @@ impl Probe {
 pub(super) async fn status(client: &Client) -> Result<StatusResponse, Status> {
     let mut outcome = call(client, MethodId::Status, StatusRequest {}).await;
     for _ in 0..TOKEN_RETRIES {
-        if !outcome.as_ref().is_err_and(|error: &Status| error.message.contains("invalid auth token")) {
+        if !outcome.as_ref().is_err_and(|error: &Status| error.reason() == Cause::InvalidAuthToken) {
             break;
         }
         tokio::time::sleep(TOKEN_RETRY_INTERVAL).await;

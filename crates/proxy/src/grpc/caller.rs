@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cetera_etcd::raw::Status;
 use cetera_etcd::{Client, Code};
+use cetera_proto::cause::Cause;
 use http::HeaderMap;
 use tokio::time::{Instant, sleep};
 
@@ -22,15 +23,10 @@ const WATCH_RETRY_PERIOD: Duration = Duration::from_secs(30);
 /// The bounds of the exponential backoff after every member has failed.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 
-pub(super) const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
-/// The errors after which a client logs in again.
-pub(super) const LOGIN_ERRORS: [&str; 3] =
-    [INVALID_TOKEN, "etcdserver: revision of auth store is old", "etcdserver: user name is empty"];
-const NO_LEADER: &str = "etcdserver: no leader";
 /// Errors with which one member rejects a request, without applying it, that another member may accept. Simple tokens
 /// are among them, because each member expires them separately and forgets them when it restarts.
-const LOCAL_REJECTIONS: [&str; 5] =
-    [INVALID_TOKEN, NO_LEADER, "etcdserver: not leader", "etcdserver: not capable", "etcdserver: unhealthy cluster"];
+const LOCAL_REJECTIONS: [Cause; 5] =
+    [Cause::InvalidAuthToken, Cause::NoLeader, Cause::NotLeader, Cause::NotCapable, Cause::Unhealthy];
 
 /// The member that serves a client connection.
 pub(super) struct Route {
@@ -169,7 +165,7 @@ impl Caller {
 
     /// Returns whether `status` tells a caller that requires a leader that no member has one.
     pub(super) fn has_lost_leader(&self, status: &Status) -> bool {
-        self.metadata.wants_leader && status.message == NO_LEADER && !self.route.pool.has_healthy(&[])
+        self.metadata.wants_leader && status.reason() == Cause::NoLeader && !self.route.pool.has_healthy(&[])
     }
 }
 
@@ -204,9 +200,9 @@ impl Attempts<'_> {
         let pool = &self.caller.route.pool;
         let failing_for = self.first_failure.get_or_insert_with(Instant::now).elapsed();
         self.tried.push(self.member());
-        let is_rejected = LOCAL_REJECTIONS.contains(&status.message.as_str());
+        let is_rejected = LOCAL_REJECTIONS.contains(&status.reason());
         if !(is_rejected && pool.has_healthy(&self.tried)) {
-            let must_report = self.caller.metadata.wants_leader && status.message == NO_LEADER;
+            let must_report = self.caller.metadata.wants_leader && status.reason() == Cause::NoLeader;
             if must_report || !self.may_repeat(&status) {
                 if status.code == Code::Unavailable {
                     self.caller.route.leave(self.member());
@@ -232,7 +228,7 @@ impl Attempts<'_> {
     }
 
     fn may_repeat(&self, status: &Status) -> bool {
-        let is_learner = status.message == "etcdserver: rpc not supported for learner";
+        let is_learner = status.reason() == Cause::NotSupportedForLearner;
         status.never_processed
             || (is_learner && self.caller.route.pool.members().len() > 1)
             || (status.is_transient() && !matches!(self.retry, Retry::Write | Retry::Maintenance))

@@ -8,7 +8,7 @@ use cetera_proto::etcdserverpb::{Member, MemberListRequest, MemberListResponse};
 use cetera_proto::services::MethodId;
 use tokio::time::sleep;
 
-use super::caller::{Caller, LOGIN_ERRORS, Retry};
+use super::caller::{Caller, Retry};
 
 /// Backoff between registration attempts.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -90,7 +90,7 @@ impl Members {
 /// Fails if the client must log in again. Ignores other errors, so that the proxy lists itself while members are down.
 fn unless_token_is_rejected<T>(caller: &Caller, result: Result<T, Status>) -> Result<Option<T>, Status> {
     match result {
-        Err(status) if caller.has_token() && LOGIN_ERRORS.contains(&status.message.as_str()) => Err(status),
+        Err(status) if caller.has_token() && status.reason().needs_login() => Err(status),
         result => Ok(result.ok()),
     }
 }

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use cetera_etcd::Code;
 use cetera_etcd::raw::{Namespace, Status};
+use cetera_proto::cause::NOT_IN_NAMESPACE;
 use cetera_proto::etcdserverpb::response_op::Response;
 use cetera_proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseTimeToLiveResponse, PutRequest, PutResponse, RangeRequest,
@@ -96,9 +97,7 @@ pub(super) fn enter(namespace: &Namespace, method: M, payload: Payload) -> Resul
         M::Leader | M::Observe => changed(payload, |request: &mut LeaderRequest| full(&mut request.name)),
         M::Proclaim => changed(payload, |request: &mut ProclaimRequest| of_leader(&mut request.leader)),
         M::Resign => changed(payload, |request: &mut ResignRequest| of_leader(&mut request.leader)),
-        unsupported!() => {
-            Err(Status::new(Code::Unimplemented, format!("{} is not supported with --namespace", method.method().path)))
-        }
+        unsupported!() => Err(Status::new(Code::Unimplemented, format!("{}{NOT_IN_NAMESPACE}", method.method().path))),
         // The watch service adds the prefix itself.
         M::Watch | M::LeaseTimeToLive | unchanged!() => Ok(payload),
     }

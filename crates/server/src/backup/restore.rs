@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cetera_archive::Error;
 use cetera_archive::records::Mark;
 use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
 use cetera_archive::succession::silence_ms;
+use cetera_archive::{Error, Flags};
 use cetera_backup::Access;
 use cetera_log as log;
 use cetera_net::clock;
@@ -117,16 +117,11 @@ impl Observer for Warnings {
 
 /// Adds advice to the error of an automatic restore, unless it has its own.
 fn explain(error: Error) -> String {
-    let message = with_server_flags(&error, "--backup-key-file");
-    if matches!(error, Error::Store(_)) || message != error.to_string() {
+    let message = error.explain(Flags { key_file: "--backup-key-file", temp_dir: None });
+    if matches!(error, Error::Store(_)) || error.has_advice() {
         return message;
     }
     format!("{message}; to choose another point, restore manually with `cetera backup restore`")
-}
-
-/// Adapts an error's advice, which names the flags of `cetera backup`. The server has no `--temp-dir`.
-pub(super) fn with_server_flags(error: &Error, key_flag: &str) -> String {
-    error.to_string().replace("--key-file", key_flag).replace(restore::TEMP_DIR_ADVICE, "")
 }
 
 #[cfg(test)]
@@ -135,8 +130,10 @@ mod tests {
 
     #[test]
     fn advice_names_only_the_servers_flags() {
-        assert_eq!(explain(Error::other(format!("free some space{}", restore::TEMP_DIR_ADVICE))), "free some space");
-        assert_eq!(explain(Error::other("set --key-file")), "set --backup-key-file");
+        assert!(explain(Error::Scratch("full".into())).ends_with("free some space"));
+        let cause = Box::new(Error::Key { path: "--key-file".into(), cause: "no key".into() });
+        let error = Error::Unrestorable { target: "it".into(), cause, nearest: "none".into() };
+        assert_eq!(explain(error), "cannot restore it: cannot decrypt --key-file: no key in --backup-key-file; none");
         assert!(explain(Error::corrupt("a", "it is empty")).ends_with("`cetera backup restore`"));
     }
 }

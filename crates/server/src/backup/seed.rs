@@ -85,5 +85,5 @@ impl Seed {
 
 /// Adapts the advice in an error to the server's flags.
 fn explain(error: cetera_archive::Error) -> String {
-    super::restore::with_server_flags(&error, "--restore-key-file")
+    error.explain(cetera_archive::Flags { key_file: "--restore-key-file", temp_dir: None })
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use cetera_node::Published;
 use cetera_node::migration::Agreement;
 use cetera_peer::remote;
+use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::migration_member::{Agreement as Verdict, Implementation};
 use cetera_proto::ceterapb::{MigrationMember, MigrationStatusResponse};
 use cetera_state::member::Member;
@@ -187,7 +188,7 @@ impl Blocker {
             (!member.reachable && member.name.is_empty(), Blocker::NeverStarted),
             (!member.reachable, Blocker::Unreachable),
             (member.fenced, Blocker::Fenced),
-            (member.problem.ends_with(OTHER_HISTORY), Blocker::OtherHistory),
+            (Cause::of(&member.problem) == Cause::OtherHistory, Blocker::OtherHistory),
             (member.agreement() == Verdict::Differs, Blocker::Differs),
             (member.agreement() == Verdict::NotCompared, Blocker::NotCompared),
         ];

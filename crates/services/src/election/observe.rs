@@ -2,6 +2,7 @@
 //! proclaim (EL-4; `concurrency.Election.observe`).
 
 use bytes::Bytes;
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{RangeResponse, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use cetera_proto::mvccpb::{KeyValue, event::EventType};
@@ -16,11 +17,9 @@ use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
 use crate::context::Context;
 use crate::context::internal::CallOutput;
-use crate::status::{Code, Error, other};
+use crate::status::{Code, other};
 use crate::transport::{CallId, Outbound, Status};
 use crate::wait_queue::{prefix_of, range_end_of, read};
-
-const LOGIN_ERRORS: [Error; 3] = [Error::UserEmpty, Error::InvalidAuthToken, Error::AuthOldRevision];
 
 #[derive(Default)]
 pub(super) struct Observers {
@@ -84,7 +83,7 @@ impl Observers {
         }
         if let Err(status) = result {
             // A client whose credentials were accepted at first can log in again and retry.
-            let must_log_in = observer.has_started && LOGIN_ERRORS.iter().any(|error| error.row().1 == status.message);
+            let must_log_in = observer.has_started && Cause::of(&status.message).needs_login();
             let status = if must_log_in { other(Code::Unavailable, status.message) } else { status.without_code() };
             self.end(cx, call);
             cx.forget(call);

@@ -9,6 +9,8 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
+use crate::store::failure::Described;
+
 /// Trusts the CAs in the file `bundle` and those of the system.
 pub(super) fn config(bundle: Option<&str>) -> Result<ClientConfig, String> {
     let load = |path: &str| {
@@ -48,7 +50,7 @@ impl ServerCertVerifier for Verifier {
             Some(Err(refusal)) => verify(Authorities::of_system()).or(Err(refusal)),
             Some(verified) => verified,
         };
-        verified.map_err(|refusal| Error::General(refusal.to_string()))
+        verified.map_err(|refusal| Error::Other(rustls::OtherError(Arc::new(Described::certificate(&refusal)))))
     }
 
     fn verify_tls12_signature(

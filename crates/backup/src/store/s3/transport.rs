@@ -12,6 +12,8 @@ use object_store::client::{
 };
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
+use crate::store::failure::Described;
+
 /// Enough for S3's occasional internal errors. The archiver retries longer outages itself.
 pub(super) const RETRIES: usize = 2;
 /// With [`RETRIES`], reports an endpoint that drops packets within eight seconds.
@@ -68,7 +70,7 @@ impl HttpService for Transport {
         let Some((host, lookup)) = timed_out.then(|| self.resolver.unfinished()).flatten() else { return result };
         if tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.is_err() {
             let cause = format!("cannot resolve {host}: the name server does not respond");
-            return Err(HttpError::new_boxed(HttpErrorKind::Unknown, cause.into()));
+            return Err(HttpError::new(HttpErrorKind::Unknown, Described(cause)));
         }
         self.client.call(request).await
     }
@@ -116,7 +118,7 @@ impl Resolve for Resolver {
             task.map(|result| result.unwrap_or_else(|error| (Err(error.to_string()), Instant::now()))).boxed().shared()
         });
         let lookup = lookup.clone();
-        Box::pin(async move { Ok(Box::new(lookup.await.0?.into_iter()) as Addrs) })
+        Box::pin(async move { Ok(Box::new(lookup.await.0.map_err(Described)?.into_iter()) as Addrs) })
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cetera_etcd::raw::{RetryPolicy, Status};
 use cetera_etcd::{Client, Code};
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use cetera_proto::services::MethodId;
 use tokio::sync::watch;
@@ -175,7 +176,7 @@ impl Member {
             match result {
                 Ok(_) => return Ok(()),
                 // The proxy has no credentials. A member checks them only after a quorum has confirmed the read.
-                Err(status) if status.message == "etcdserver: user name is empty" => return Ok(()),
+                Err(status) if status.reason() == Cause::UserEmpty => return Ok(()),
                 Err(status) if status.code == Code::PermissionDenied => return Ok(()),
                 Err(_) if !is_connected && Instant::now() + CONNECT_POLL < deadline => sleep(CONNECT_POLL).await,
                 Err(status) => return Err(status),

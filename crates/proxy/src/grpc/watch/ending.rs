@@ -8,16 +8,15 @@ use std::time::{Duration, Instant};
 
 use cetera_etcd::Code;
 use cetera_etcd::raw::Status;
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use cetera_proto::watch::resumptions::Resumptions;
 use cetera_proto::watch::{RELOGIN_MS, is_invalidation, reason_message, resumable_revision};
 
 use super::Spec;
 use super::compaction::Compaction;
-use crate::grpc::caller::{Caller, LOGIN_ERRORS, Route};
+use crate::grpc::caller::{Caller, Route};
 use crate::grpc::pool::lock;
-
-const OLD_TOKEN: &str = "etcdserver: revision of auth store is old";
 
 /// What the proxy needs to end streams so that their watches continue unnoticed.
 pub(in crate::grpc) struct Interruptions {
@@ -54,16 +53,16 @@ pub(super) fn interruption(caller: &Caller, end: &WatchResponse) -> Option<Statu
 
 /// Returns whether a watch was canceled because of its client's token.
 pub(super) fn must_log_in(end: &WatchResponse) -> bool {
-    LOGIN_ERRORS.contains(&reason_message(&end.cancel_reason))
+    Cause::of(&end.cancel_reason).needs_login()
 }
 
 /// Returns the status that ends the stream, if a watch that is probably resuming was rejected because users or roles
 /// changed again right after its client had logged in. A client that keeps sending that token gets the rejection.
 pub(super) fn outdated_login(caller: &Caller, start_revision: i64, rejection: &WatchResponse) -> Option<Status> {
     let is_recent = || caller.note_outdated_token() < Duration::from_millis(RELOGIN_MS);
-    let is_outdated = reason_message(&rejection.cancel_reason) == OLD_TOKEN;
+    let is_outdated = Cause::of(&rejection.cancel_reason) == Cause::AuthOldRevision;
     (caller.is_clientv3 && start_revision > 0 && is_outdated && is_recent())
-        .then(|| Status::new(Code::Unavailable, OLD_TOKEN))
+        .then(|| Status::new(Code::Unavailable, Cause::AuthOldRevision.message()))
 }
 
 /// Builds the cancellation of the watch `id`, whose client has all events before the revision `next`.

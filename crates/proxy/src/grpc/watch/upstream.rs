@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cetera_etcd::Code;
 use cetera_etcd::raw::{RawStream, RetryPolicy, Status};
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{
     ResponseHeader, TxnRequest, TxnResponse, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest,
@@ -21,7 +22,7 @@ use super::fragments::Fragments;
 use super::share::{End, Place, Share, Waker};
 use super::windows::{Pause, Turn};
 use super::{NO_ID, Spec};
-use crate::grpc::caller::{Attempts, Caller, INVALID_TOKEN, Retry};
+use crate::grpc::caller::{Attempts, Caller, Retry};
 use crate::grpc::pool::Member;
 
 /// How often a progress request is repeated while a reader waits. etcd ignores it while a watch is catching up.
@@ -104,9 +105,9 @@ impl Upstream {
                 () = self.share.changed.notified() => if self.share.is_over() { return Ok(()) },
             }
         };
-        if created.canceled && created.cancel_reason.ends_with(INVALID_TOKEN) {
+        if created.canceled && Cause::of(&created.cancel_reason) == Cause::InvalidAuthToken {
             *rejection = Some(Arc::new(created));
-            return Err(Status::new(Code::Unauthenticated, INVALID_TOKEN));
+            return Err(Status::new(Code::Unauthenticated, Cause::InvalidAuthToken.message()));
         }
         if created.canceled {
             self.share.lock().finish(End::Canceled(Arc::new(created)));
