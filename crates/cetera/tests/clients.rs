@@ -2,12 +2,13 @@
 
 /// Declares a test against each server for functions of the form `async fn(Implementation) -> Outcome`.
 macro_rules! on_both_servers {
-    ($($test:ident),* $(,)?) => {$(
+    ($($(#[$slow:meta])? $test:ident),* $(,)?) => {$(
         mod $test {
             use crate::clients::setup::run;
             use crate::programs::Implementation;
 
             #[test]
+            $(#[$slow])?
             fn cetera() {
                 run(super::$test(Implementation::Cetera));
             }
@@ -21,6 +22,7 @@ macro_rules! on_both_servers {
     )*};
 }
 
+mod attempts;
 #[path = "../../etcd/tests/common/mod.rs"]
 mod common;
 mod cron;
@@ -29,8 +31,11 @@ mod failover;
 mod jobs;
 mod leases;
 mod locks;
+mod model;
+mod order;
 mod ownership;
 mod queues;
+mod relay;
 mod restore;
 mod services;
 mod setup;

@@ -47,7 +47,14 @@ impl fmt::Display for RecipeError {
     }
 }
 
-impl std::error::Error for RecipeError {}
+impl std::error::Error for RecipeError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            RecipeError::Call(e) => Some(e),
+            _ => None,
+        }
+    }
+}
 
 impl From<cetera_etcd::Error> for RecipeError {
     fn from(error: cetera_etcd::Error) -> RecipeError {

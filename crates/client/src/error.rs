@@ -51,7 +51,7 @@ impl Error {
 
     /// Returns true for etcd's own errors, whose text is part of its contract.
     fn is_etcd(&self) -> bool {
-        self.message.starts_with("etcdserver:")
+        cetera_proto::cause::is_from_server(&self.message)
     }
 }
 

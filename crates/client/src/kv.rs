@@ -2,11 +2,11 @@
 
 use crate::{Client, Delete, Error, Get, Put, Txn};
 use cetera_etcd::raw::is_read_only;
+use cetera_etcd::time::timeout;
 use cetera_proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse,
 };
 use cetera_proto::services::MethodId;
-use tokio::time::timeout;
 
 impl Client {
     /// Reads a key or a range of keys (`KV/Range`).

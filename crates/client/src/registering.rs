@@ -5,11 +5,11 @@
 
 use crate::Error;
 use cetera_etcd::raw::RawWatcher;
+use cetera_etcd::time::timeout;
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Waker};
 use std::time::Duration;
-use tokio::time::timeout;
 
 type Created = Pin<Box<dyn Future<Output = ()> + Send>>;
 

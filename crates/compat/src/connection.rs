@@ -150,7 +150,7 @@ impl Connection {
     pub(crate) async fn in_time<T>(&self, wait: impl Future<Output = Result<T>>) -> Result<T> {
         let Some(timeout) = self.shared.options.timeout else { return wait.await };
         let late = |_| tonic::Status::deadline_exceeded("context deadline exceeded");
-        tokio::time::timeout(timeout, wait).await.map_err(late)?
+        cetera_etcd::time::timeout(timeout, wait).await.map_err(late)?
     }
 }
 

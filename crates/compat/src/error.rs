@@ -70,7 +70,19 @@ impl fmt::Display for Error {
     }
 }
 
-impl std::error::Error for Error {}
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Error::InvalidUri(e) => Some(e),
+            Error::IoError(e) => Some(e),
+            Error::TransportError(e) => Some(e),
+            Error::GRpcStatus(e) => Some(e),
+            Error::Utf8Error(e) => Some(e),
+            Error::InvalidMetadataValue(e) => Some(e),
+            _ => None,
+        }
+    }
+}
 
 macro_rules! from {
     ($($variant:ident($error:ty),)*) => {$(

@@ -3,6 +3,7 @@
 use crate::client::Shutdown;
 use crate::reads::list_watch::{Change, list};
 use crate::stream::{Source, SourceStream, awaited};
+use crate::time::{sleep, timeout};
 use crate::watch::Progress;
 use crate::{Client, Error, Event, GetResponse, Header, IntoBytes, KeyValue, Watcher, prefix_end};
 use ::bytes::Bytes;
@@ -15,7 +16,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use std::{fmt, vec};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
 /// The number of events retained for slow subscribers (Go's `HistoryWindowSize`).

@@ -156,8 +156,8 @@ impl Client {
         Client { core: Core::new(config, Arc::clone(balancer), Arc::clone(tokens)), scope: self.scope.clone() }
     }
 
-    /// Returns a client for the same namespace and endpoints that depends on none of this client's tasks. It must only
-    /// be used on the lease thread, which then drives its connections.
+    /// Returns a client for the same namespace and endpoints that depends on none of this client's tasks, unless it
+    /// cannot connect. It must only be used on the lease thread, which then drives its connections.
     pub(crate) fn independent(&self) -> Client {
         let Core { config, balancer, tokens, independent, .. } = &*self.core;
         let core = independent.get_or_init(|| {

@@ -51,6 +51,7 @@ mod resumable;
 mod rw_lock;
 mod session;
 mod stm;
+mod undo;
 mod wait;
 mod waiter;
 mod work_queue;

@@ -5,8 +5,7 @@ use crate::Status;
 use crate::tls::Tls;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 
 /// A timeout of a century or more means no limit. Adding it to the current time could overflow.
 const UNLIMITED: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);

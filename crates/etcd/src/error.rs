@@ -1,9 +1,8 @@
 //! Defines the crate's error type.
 
 use crate::{Code, Status};
+use cetera_proto::cause::Cause;
 use std::fmt;
-
-const ROLLED_BACK: &str = "the cluster was restored to an older state; read the keys again and start a new watch";
 
 macro_rules! errors {
     ($($name:ident $(($_etcd:ident))? $code:ident $text:literal,)*) => {
@@ -83,12 +82,12 @@ macro_rules! errors {
         }
 
         impl Error {
-            /// Returns the variant for an etcd error message.
-            fn from_etcd_message(text: &str) -> Option<Error> {
-                Some(match text {
-                    $($text => Error::$name,)*
-                    "etcdserver: mvcc: required revision has been compacted" => Error::Compacted { revision: 0 },
-                    ROLLED_BACK => Error::RolledBack,
+            /// Returns the variant for a cause, if it has one.
+            fn from_cause(cause: Cause) -> Option<Error> {
+                Some(match cause {
+                    $(Cause::$name => Error::$name,)*
+                    Cause::Compacted => Error::Compacted { revision: 0 },
+                    Cause::RolledBack => Error::RolledBack,
                     _ => return None,
                 })
             }
@@ -117,6 +116,10 @@ impl Error {
         *self == Error::DeadlineExceeded || Status::from(self.clone()).is_transient()
     }
 
+    pub(crate) fn reason(&self) -> Cause {
+        Status::from(self.clone()).reason()
+    }
+
     /// Returns `true` if a watch cannot continue, but reading the keys again recovers from the error.
     pub(crate) fn needs_reload(&self) -> bool {
         matches!(self, Error::Compacted { .. } | Error::RolledBack)
@@ -126,7 +129,7 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Compacted { revision: 0 } => f.write_str("etcdserver: mvcc: required revision has been compacted"),
+            Error::Compacted { revision: 0 } => f.write_str(Cause::Compacted.message()),
             Error::Compacted { revision } => {
                 write!(f, "etcdserver: mvcc: required revision has been compacted (the oldest is {revision})")
             }
@@ -141,7 +144,7 @@ impl fmt::Display for Error {
             Error::NotElected => f.write_str("this candidate is not the leader"),
             Error::NoElected => f.write_str("the election has no leader"),
             Error::BarrierFull => f.write_str("the barrier is full"),
-            Error::RolledBack => f.write_str(ROLLED_BACK),
+            Error::RolledBack => f.write_str(Cause::RolledBack.message()),
             Error::Json { key, cause } => write!(f, "invalid JSON value for key {key:?}: {cause}"),
             Error::Status { code, message } => write!(f, "{code}: {message}"),
             etcd => f.write_str(etcd.code_and_text().map_or("unknown etcd error", |(_, text)| text)),
@@ -149,11 +152,40 @@ impl fmt::Display for Error {
     }
 }
 
-impl std::error::Error for Error {}
+/// The source of a variant with a `cause` field displays that field.
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Error::Unreachable { cause }
+            | Error::Disconnected { cause }
+            | Error::File { cause }
+            | Error::Json { cause, .. } => {
+                // SAFETY: `Source` is a transparent wrapper of `String`, and the reference keeps its lifetime.
+                #[allow(unsafe_code)]
+                let source = unsafe { &*std::ptr::from_ref::<String>(cause).cast::<Source>() };
+                Some(source)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Presents a `cause` field as an error. The fields are public strings, so they cannot hold the original errors.
+#[derive(Debug)]
+#[repr(transparent)]
+struct Source(String);
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Source {}
 
 impl From<Status> for Error {
     fn from(status: Status) -> Error {
-        if let Some(error) = Error::from_etcd_message(&status.message) {
+        if let Some(error) = Error::from_cause(status.reason()) {
             return error;
         }
         match status.code {
@@ -171,9 +203,7 @@ impl From<Error> for Status {
     fn from(error: Error) -> Status {
         let text = error.to_string();
         match error {
-            Error::Compacted { .. } => {
-                Status::new(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted")
-            }
+            Error::Compacted { .. } => Status::new(Code::OutOfRange, Cause::Compacted.message()),
             Error::RolledBack => Status::new(Code::OutOfRange, text),
             Error::DeadlineExceeded => Status::deadline(),
             Error::Unreachable { cause } => Status::unreachable(cause),
@@ -207,6 +237,15 @@ mod tests {
         let text = "ResourceExhausted: grpc: received message larger than max";
         assert_eq!(error.to_string(), text);
         assert_eq!(Error::from(Status::new(Code::DeadlineExceeded, "x")), Error::DeadlineExceeded);
+    }
+
+    #[test]
+    fn errors_expose_their_causes() {
+        use std::error::Error as _;
+        let lost = crate::LeaseLost::Refused(Status::broken("reset").into());
+        let error = lost.source().unwrap();
+        assert!(error.is::<Error>() && Error::Locked.source().is_none());
+        assert_eq!(error.source().unwrap().to_string(), "reset");
     }
 
     #[test]

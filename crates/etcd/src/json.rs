@@ -10,9 +10,9 @@ use ::bytes::Bytes;
 use futures_core::Stream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::sleep;
 
 use crate::concurrency::random;
+use crate::time::sleep;
 use crate::{Cache, Client, Compare, Error, Event, IntoBytes, KeyValue, Put, Watch, Watcher};
 
 /// The longest delay before an update is retried after a conflict, in milliseconds.

@@ -55,7 +55,7 @@ impl Layered {
             }
         };
         let mut response = match client.scope.timeout {
-            Some(timeout) => tokio::time::timeout(timeout, running).await.map_err(|_| Error::DeadlineExceeded)??,
+            Some(timeout) => crate::time::timeout(timeout, running).await.map_err(|_| Error::DeadlineExceeded)??,
             None => running.await?,
         };
         namespace.strip_response(&mut response);

@@ -58,7 +58,7 @@
 //! # Cancel safety
 //!
 //! Any future from this crate can be dropped, for example by a timeout or `select!`, without leaking resources. A
-//! method is *cancel safe* if dropping its future and calling it again loses nothing.
+//! method is *cancel safe* if dropping its future and calling it again loses nothing and reorders nothing.
 //!
 //! Every request follows the same rule:
 //!
@@ -66,7 +66,8 @@
 //! - A **write** is not cancel safe. It may still be applied after its future is dropped, and its response is lost.
 //!
 //! The methods of a stream are cancel safe, and the stream keeps working between calls, so they suit a `select!` loop.
-//! Other methods start over with each call. To run one of those in a loop, create its future once and pin it:
+//! So do the queues' `dequeue` methods. Other methods start over with each call. To run one of those in a loop, create
+//! its future once and pin it:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
@@ -85,8 +86,11 @@
 //! # Threads and process exit
 //!
 //! Requests and watches run on the caller's runtime. Leases are renewed on a thread that the whole process shares, and
-//! over separate connections, so a blocking call in the application cannot cost it a lock. That thread uses real time,
-//! even in a test that pauses Tokio's clock.
+//! over separate connections, so a blocking call in the application cannot cost it a lock. While the endpoints accept
+//! no new connections, the renewals use the application's connections, which do depend on its runtime.
+//!
+//! All of the client's timeouts and delays use real time, so it works in a test that pauses Tokio's clock. The test's
+//! own timers still fire as soon as it waits for the server, so limit a request there with [`Client::with_timeout`].
 //!
 //! An exiting process waits up to two seconds for the release of dropped guards. See [`disable_exit_handler`] for the
 //! opt-out, and for the effects of `fork`.
@@ -132,6 +136,8 @@ mod response;
 mod runtime;
 mod status;
 mod stream;
+#[doc(hidden)]
+pub mod time;
 #[cfg(not(no_tls))]
 mod tls;
 mod transport;
@@ -169,6 +175,9 @@ pub use status::Code;
 pub(crate) use status::Status;
 #[cfg(not(no_tls))]
 pub use tls::Tls;
+/// The version of rustls that [`Tls::from_rustls`] accepts.
+#[cfg(not(no_tls))]
+pub use tokio_rustls::rustls;
 pub use users::{Access, Auth, AuthStatus, Permission};
 pub use watch::{Event, Watch, Watcher};
 

@@ -16,10 +16,10 @@ use std::{mem, process, thread};
 
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use crate::runtime::spawn_independent;
+use crate::time::{sleep, timeout};
 use crate::transport::balancer::lock;
 use crate::{Client, Error, LeaseId, Txn};
 

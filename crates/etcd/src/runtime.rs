@@ -9,7 +9,7 @@ use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 /// Renews and releases leases. The application's tasks never run here, so they cannot delay that work.
-static LEASES: Runtime = Runtime::new("etcd-leases");
+pub(crate) static LEASES: Runtime = Runtime::new("etcd-leases");
 
 /// A runtime that the whole process shares.
 pub(crate) struct Runtime {

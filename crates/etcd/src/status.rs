@@ -1,6 +1,6 @@
 //! Defines gRPC statuses and classifies which ones can be retried.
 
-use cetera_proto::cause::Cause;
+use cetera_proto::cause::{Cause, is_from_server};
 pub use cetera_proto::grpc::Code;
 use std::fmt;
 
@@ -26,7 +26,7 @@ impl Status {
     pub fn new(code: Code, message: impl Into<String>) -> Status {
         let message = message.into();
         // Raft drops proposals while there is no leader or leadership is being transferred.
-        let never_processed = message == "raft proposal dropped";
+        let never_processed = Cause::of(&message) == Cause::ProposalDropped;
         Status { code, message, unreachable: false, broken: false, local: false, never_processed }
     }
 
@@ -57,7 +57,7 @@ impl Status {
             // Servers and proxies use these codes when they abandon a request.
             Code::Canceled | Code::Internal | Code::Aborted => !self.is_etcd(),
             // A member that has just lost leadership returns these errors without a code.
-            Code::Unknown => self.message.ends_with("not a primary lessor") || self.message.contains("timed out"),
+            Code::Unknown => self.reason() == Cause::NotPrimaryLessor || self.reason().is_timeout(),
             _ => self.broken,
         }
     }
@@ -70,23 +70,13 @@ impl Status {
 
     /// Returns `true` if the token was rejected and a new one may be accepted.
     pub(crate) fn needs_new_token(&self) -> bool {
-        is_token_rejected(&self.message)
+        self.reason().needs_login()
     }
 
     /// Returns `true` if the error comes from etcd, whose error messages are part of its API.
     pub fn is_etcd(&self) -> bool {
-        self.message.starts_with("etcdserver:")
+        is_from_server(&self.message)
     }
-}
-
-/// Returns `true` if an error message or a watch's cancel reason means that the token was rejected.
-pub(crate) fn is_token_rejected(text: &str) -> bool {
-    matches!(
-        text,
-        "etcdserver: invalid auth token"
-            | "etcdserver: revision of auth store is old"
-            | "etcdserver: user name is empty"
-    )
 }
 
 impl fmt::Display for Status {

@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod differential;
 
+use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, io};
@@ -16,7 +17,8 @@ use cetera_pki::{Authorities, Content, KeyPair, LoadError, Refusal, Source};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{self, AlertDescription, ClientConfig};
 
 use crate::Status;
 
@@ -41,11 +43,37 @@ use crate::Status;
 pub struct Tls {
     cas: Option<Arc<Reloaded<Authorities, 1>>>,
     identity: Option<Arc<Reloaded<KeyPair, 2>>>,
+    custom: Option<Arc<Custom>>,
     server_name: Option<String>,
     unverified: bool,
     flag_prefix: Option<&'static str>,
     /// Whether endpoints without a scheme use plaintext.
     pub(crate) https_only: bool,
+}
+
+/// The application's own configuration. The client never modifies it, so a panic cannot leave it inconsistent.
+struct Custom(AssertUnwindSafe<Arc<ClientConfig>>);
+
+impl Custom {
+    async fn negotiate<S>(&self, host: &str, socket: S, protocol: &[u8]) -> Result<TlsStream<S>, HandshakeError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let name = parse_name(host).map_err(HandshakeError::Rejected)?;
+        let mut config = ClientConfig::clone(&self.0);
+        config.alpn_protocols = vec![protocol.to_vec()];
+        TlsConnector::from(Arc::new(config)).connect(name, socket).await.map_err(|error| match rustls_error(&error) {
+            Some(rustls::Error::InvalidCertificate(_)) => HandshakeError::Rejected(format!("TLS: {error}")),
+            _ => HandshakeError::Protocol(error),
+        })
+    }
+}
+
+/// Omits anything that could be a private key.
+impl fmt::Debug for Custom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientConfig").finish_non_exhaustive()
+    }
 }
 
 /// A value that is loaded from its sources on each use.
@@ -84,6 +112,23 @@ impl Tls {
     /// Creates settings that trust the system's CAs.
     pub fn new() -> Tls {
         Tls::default()
+    }
+    /// Uses the application's own rustls configuration, with its verifier, client certificate and crypto provider.
+    ///
+    /// The client replaces only the ALPN protocols. Of the other settings, only [`Tls::server_name`] can be added; any
+    /// other makes [`ClientBuilder::build`](crate::ClientBuilder::build) fail.
+    ///
+    /// ```no_run
+    /// # fn example(roots: cetera_etcd::rustls::RootCertStore) -> Result<(), cetera_etcd::Error> {
+    /// use cetera_etcd::{Client, Tls, rustls};
+    ///
+    /// let config = rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    /// let client = Client::builder("https://etcd-1:2379").tls(Tls::from_rustls(config)).build()?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn from_rustls(config: impl Into<Arc<ClientConfig>>) -> Tls {
+        Tls { custom: Some(Arc::new(Custom(AssertUnwindSafe(config.into())))), ..Tls::default() }
     }
     /// Trusts only the CA certificates in a PEM file.
     pub fn ca_file(mut self, path: impl AsRef<Path>) -> Tls {
@@ -165,7 +210,11 @@ impl Tls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let (trust, identity) = self.load().map_err(HandshakeError::Rejected)?;
-        let check = Check::of_server(trust, self.server_name.as_deref().unwrap_or(host));
+        let host = self.server_name.as_deref().unwrap_or(host);
+        if let Some(custom) = &self.custom {
+            return custom.negotiate(host, socket, protocol).await;
+        }
+        let check = Check::of_server(trust, host);
         let builder = ClientConfig::builder_with_provider(Arc::new(cetera_pki::provider()))
             .with_safe_default_protocol_versions()
             .expect("the provider supports the default versions");
@@ -183,6 +232,12 @@ impl Tls {
     }
 
     fn load(&self) -> Result<(Option<Trust>, Option<Arc<KeyPair>>), String> {
+        if self.custom.is_some() {
+            if self.cas.is_some() || self.identity.is_some() || self.unverified {
+                return Err("TLS: with `Tls::from_rustls`, set certificates and verification in rustls".to_owned());
+            }
+            return self.server_name.as_deref().map(parse_name).transpose().map(|_| (None, None));
+        }
         let authorities = match &self.cas {
             _ if self.unverified => None,
             Some(cas) => Some(cas.get(|[source]| Authorities::load(source)).map_err(|error| self.describe(&error))?),
@@ -211,6 +266,27 @@ impl Tls {
 
     fn ca_setting(&self) -> String {
         self.flag_prefix.map_or_else(|| "`Tls::ca_file`".to_owned(), |prefix| format!("{prefix}cacert"))
+    }
+}
+
+fn parse_name(host: &str) -> Result<ServerName<'static>, String> {
+    ServerName::try_from(host.to_owned())
+        .map_err(|_| format!("TLS: {host:?} is not a valid server name; set one with `Tls::server_name`"))
+}
+
+pub(crate) fn rustls_error(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+/// Gives a rejection of the client's certificate its own kind, because h2 keeps only an error's kind and text.
+///
+/// TLS 1.3 reports it after the handshake. It can be transient, because servers reload their CAs and revocation lists.
+pub(crate) fn mark_rejection(error: io::Error) -> io::Error {
+    match rustls_error(&error) {
+        Some(rustls::Error::AlertReceived(alert)) if *alert != AlertDescription::CertificateRequired => {
+            io::Error::new(io::ErrorKind::PermissionDenied, error)
+        }
+        _ => error,
     }
 }
 

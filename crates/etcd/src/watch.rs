@@ -135,7 +135,7 @@ impl Watch {
         let raw = RawWatcher::start(&client, queue);
         let created = raw.created();
         match client.scope.timeout {
-            Some(timeout) => tokio::time::timeout(timeout, created).await.map_err(|_| Error::DeadlineExceeded)?,
+            Some(timeout) => crate::time::timeout(timeout, created).await.map_err(|_| Error::DeadlineExceeded)?,
             None => created.await,
         }
         let revision = raw.queue.first_revision() - 1;

@@ -90,6 +90,27 @@ async fn servers_with_a_trusted_ca_are_accepted_and_others_are_reported() {
 }
 
 #[tokio::test]
+async fn a_program_supplies_its_own_rustls_configuration() {
+    let (ours, theirs) = (authority("one"), authority("two"));
+    let (mut roots, (certificate, key)) = (RootCertStore::empty(), signed(&ours, |_| ()));
+    roots.add(ours.der().clone()).expect("a root");
+    let chain = vec![PemObject::from_pem_slice(certificate.as_bytes()).expect("PEM")];
+    let config = cetera_etcd::rustls::ClientConfig::builder_with_provider(Arc::new(cetera_pki::provider()))
+        .with_safe_default_protocol_versions()
+        .expect("versions")
+        .with_root_certificates(roots)
+        .with_client_auth_cert(chain, PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("PEM"));
+    let tls = Tls::from_rustls(config.expect("a pair"));
+    let trusted = || server(&signed(&ours, |_| ()), Some(&ours));
+    assert_eq!(read(trusted(), tls.clone()).await, Ok(()));
+    assert!(cause(read(server(&signed(&theirs, |_| ()), None), tls.clone()).await).contains("UnknownIssuer"));
+    assert!(cause(read(trusted(), tls.clone().server_name("etcd-7")).await).contains("etcd-7"));
+    for invalid in [tls.clone().ca_pem(ours.pem()), tls.clone().danger_accept_any_certificate(), tls.server_name("")] {
+        assert!(matches!(read(trusted(), invalid).await, Err(Error::Invalid(_))));
+    }
+}
+
+#[tokio::test]
 async fn a_self_signed_certificate_can_be_its_own_ca() {
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_string()]).expect("an address");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

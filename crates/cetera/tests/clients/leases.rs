@@ -10,6 +10,7 @@ use cetera_etcd::{Client, Error, FailedAttempt, Lease, LeaseLost, Permission};
 use tokio::runtime::Builder;
 
 use crate::clients::common::{Gate, until};
+use crate::clients::relay::Relay;
 use crate::clients::setup::{Outcome, count, start};
 use crate::programs::Implementation;
 
@@ -19,6 +20,8 @@ on_both_servers!(
     a_leasing_client_without_a_runtime_does_not_block_writers,
     a_rejected_renewal_loses_only_its_own_lease,
     renewals_follow_the_endpoints,
+    #[ignore = "slow: run ./scripts/test --all"]
+    renewals_need_no_new_connection,
     a_failed_renewal_is_reported_to_the_callback,
 );
 
@@ -119,4 +122,18 @@ async fn a_failed_renewal_is_reported_to_the_callback(kind: Implementation) -> O
     cluster.kill_all();
     failed.wait_for(|method| method.ends_with("/LeaseKeepAlive")).await?;
     Ok(())
+}
+
+async fn renewals_need_no_new_connection(kind: Implementation) -> Outcome {
+    let (cluster, _) = start(kind, 1).await?;
+    let relay = Relay::to(cluster[0].address()).await?;
+    let client = Client::new(&relay.endpoint)?;
+    client.get("key").await?;
+    relay.refuse();
+    let lock = client.mutex("lock").with_ttl(TTL).lock().await?;
+    outlive_ttl(lock.session().lease()).await;
+    // Once it can connect, the lease thread leaves a connection whose runtime is blocked.
+    client.set_endpoints([&*relay.endpoint, cluster[0].address()])?;
+    thread::scope(|scope| drop(scope.spawn(|| outlive_ttl(lock.session().lease()).wait())));
+    Ok(lock.unlock().await?)
 }

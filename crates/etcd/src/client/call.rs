@@ -4,18 +4,19 @@
 //! request's deadline.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ::bytes::Bytes;
+use cetera_proto::cause::Cause;
 use cetera_proto::services::MethodId;
 use http::{HeaderMap, HeaderValue};
 use prost::Message;
-use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{Instrument, debug, debug_span};
 
 use super::failover::PROBE_DELAY;
 use super::{Client, MAX_ATTEMPTS, RETRY_DELAY, Token};
 use crate::config::{FailedAttempt, deadline_after};
+use crate::time::{sleep, timeout_at};
 use crate::transport::balancer::Choice;
 use crate::transport::connection::Connection;
 use crate::transport::message::encode;
@@ -90,7 +91,7 @@ impl Client {
         let encoded = encode(request);
         let deadline = deadline_after(self.scope.timeout);
         let span = debug_span!("etcd", method = method.method().path);
-        let attempts = self.attempts(method, retry, encoded, deadline, exchange).instrument(span);
+        let attempts = std::pin::pin!(self.attempts(method, retry, encoded, deadline, exchange).instrument(span));
         let Some(deadline) = deadline else { return attempts.await };
         match timeout_at(deadline, attempts).await {
             Ok(response) => response,
@@ -143,7 +144,7 @@ impl Client {
                 || (retry == RetryPolicy::Yes && status.is_transient())
                 || self.is_wrong_member(&status)
                 // A client that its certificate identifies has no token to refresh.
-                || (token.value.is_none() && status.message == "etcdserver: revision of auth store is old")
+                || (token.value.is_none() && status.reason() == Cause::AuthOldRevision)
                 || (status.needs_new_token() && self.refresh_token(&token, &mut choice).await?);
             attempt += 1;
             if !should_retry || attempt >= MAX_ATTEMPTS {
@@ -218,7 +219,7 @@ impl Client {
             Err(Status::broken("failed to open the stream: too many failed attempts"))
         };
         match self.scope.timeout {
-            Some(timeout) => tokio::time::timeout(timeout, attempts).await.unwrap_or_else(|_| Err(Status::deadline())),
+            Some(timeout) => crate::time::timeout(timeout, attempts).await.unwrap_or_else(|_| Err(Status::deadline())),
             None => attempts.await,
         }
     }
@@ -254,8 +255,7 @@ impl Client {
     /// Returns `true` if another endpoint might accept the request: this member is a learner, or is a follower that
     /// received MoveLeader. The member did not process the request, so writes can be retried too.
     pub(super) fn is_wrong_member(&self, status: &Status) -> bool {
-        let rejections = ["etcdserver: rpc not supported for learner", "etcdserver: not leader"];
-        self.core.balancer.len() > 1 && rejections.contains(&status.message.as_str())
+        self.core.balancer.len() > 1 && matches!(status.reason(), Cause::NotSupportedForLearner | Cause::NotLeader)
     }
 
     fn report(&self, method: MethodId, endpoint: &str, attempt: u32, status: &Status) {

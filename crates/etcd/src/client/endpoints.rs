@@ -3,6 +3,7 @@
 use super::{Client, RetryPolicy};
 use crate::Error;
 use crate::config::{Config, Endpoints};
+use crate::time::sleep;
 use crate::transport::balancer::lock;
 use crate::transport::endpoint::Endpoint;
 use cetera_proto::etcdserverpb::{MemberListRequest, MemberListResponse};
@@ -10,7 +11,6 @@ use cetera_proto::services::MethodId;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::AbortHandle;
-use tokio::time::sleep;
 use tracing::debug;
 
 /// The timeout for one automatic sync (clientv3 `autoSync`).

@@ -7,10 +7,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
-
 use super::Client;
 use crate::Status;
+use crate::time::{sleep, timeout};
 use crate::transport::connection::Connection;
 
 /// How long a response may take before its member is probed. This is also the minimum interval between probes.

@@ -5,12 +5,14 @@
 //! when it sent the last acknowledged renewal. The server cannot have expired the lease before then.
 //!
 //! The task runs on the lease thread and has its own connections, so nothing that the application's tasks do delays it.
+//! If it has no connection that works, it uses one of the application's until a response on that one is late.
 //!
 //! A server rejects a renewal by ending the whole stream, without naming the lease. The task then repeats each renewal
 //! that was in flight on a stream of its own, so that only the rejected leases are lost.
 
 use super::{Client, Token};
 use crate::runtime::spawn_independent;
+use crate::time::{sleep, sleep_until, timeout_at};
 use crate::transport::balancer::{Choice, lock};
 use crate::transport::stream::{Receiver, Sender};
 use crate::{Error, Header, LeaseId, Status};
@@ -20,11 +22,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{debug, warn};
 
 /// The bounds on the wait for a renewal response, which is a twelfth of the TTL. The wait doubles after each timeout in
@@ -64,7 +65,14 @@ impl fmt::Display for LeaseLost {
     }
 }
 
-impl std::error::Error for LeaseLost {}
+impl std::error::Error for LeaseLost {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            LeaseLost::Refused(error) => Some(error),
+            LeaseLost::Ended | LeaseLost::NotRenewed => None,
+        }
+    }
+}
 
 impl From<LeaseLost> for Error {
     fn from(lost: LeaseLost) -> Error {
@@ -115,9 +123,8 @@ pub(crate) struct State {
     pub(crate) renewals: u64,
     /// The latest renewal, or the grant.
     pub(crate) last: Renewal,
-    /// The lease is guaranteed to exist until this time, unless it is revoked. A test can pause Tokio's clock, but not
-    /// the server's, so this is real time.
-    pub(crate) expires_at: std::time::Instant,
+    /// The lease is guaranteed to exist until this time, unless it is revoked.
+    pub(crate) expires_at: Instant,
     /// The number of new connections that have carried the renewals. The cluster may have been restored before each.
     pub(crate) connections: u64,
     /// The reason that the lease was lost, if it was.
@@ -289,7 +296,10 @@ impl KeepAliveTask {
     /// Opens a stream and renews all leases on it. Returns `Ok` when no leases are left.
     async fn serve(&mut self, choice: &mut Choice) -> Result<(), Status> {
         let client = self.client.clone();
-        let chosen = *choice;
+        let chosen = match *choice {
+            Choice::Not(id) if self.timeouts > 0 => Choice::Avoid(id),
+            choice => choice,
+        };
         let open = async {
             let token = client.token().await?;
             let (requests, responses): (Sender<LeaseKeepAliveRequest>, Receiver<LeaseKeepAliveResponse>) =
@@ -319,7 +329,6 @@ impl KeepAliveTask {
         match command {
             Command::Keep(registration) => {
                 let State { last: Renewal { ttl, .. }, expires_at, .. } = *registration.state.borrow();
-                let expires_at = Instant::from_std(expires_at);
                 let deadline = expires_at - ttl + ttl / 3;
                 let id = registration.id;
                 let new = Entry { registration: Vec::new(), deadline, expires_at, sent_at: None, is_repeating: false };
@@ -442,7 +451,7 @@ impl KeepAliveTask {
             registration.state.send_modify(|state| {
                 state.renewals += 1;
                 state.last = Renewal { header: header.into(), id: id.into(), ttl };
-                state.expires_at = lease.expires_at.into_std();
+                state.expires_at = lease.expires_at;
             });
         }
     }

@@ -6,13 +6,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use cetera_proto::services::MethodId;
 use http::HeaderValue;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 
 use super::{Client, MAX_ATTEMPTS, RETRY_DELAY};
+use crate::time::{sleep, timeout};
 use crate::transport::balancer::{Choice, lock};
 use crate::{Code, Config, Status};
 
@@ -165,7 +166,7 @@ impl Client {
         }
         match response {
             Ok((id, AuthenticateResponse { token, .. })) => Ok((Choice::This(id), header(&token))),
-            Err(e) if e.message == "etcdserver: authentication is not enabled" => Ok((Choice::Any, None)),
+            Err(e) if e.reason() == Cause::AuthNotEnabled => Ok((Choice::Any, None)),
             Err(e) => Err(e),
         }
     }

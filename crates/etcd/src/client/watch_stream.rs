@@ -15,11 +15,12 @@ pub(super) mod queue;
 
 use super::failover::PROBE_DELAY;
 use super::{Client, Token};
-use crate::status::is_token_rejected;
+use crate::time::sleep;
 use crate::transport::balancer::{Choice, lock};
 use crate::transport::connection::Connection;
 use crate::transport::stream::{Receiver, Sender};
 use crate::{Code, Error, Status};
+use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use cetera_proto::services::MethodId;
@@ -28,9 +29,8 @@ use queue::Queue;
 use std::collections::{HashMap, VecDeque};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
 /// The bounds of the exponential backoff for reopening the stream.
@@ -47,7 +47,7 @@ const MANY_CREATES: usize = 16;
 /// The most progress notifications that can be waiting in etcd's send queue (contract W-19).
 const MAX_QUEUED_NOTIFICATIONS: u32 = 128;
 /// The error of a member whose state differed from the majority's, so that its events may have been wrong (W-22).
-const DIVERGED: &str = "etcdserver: corrupt cluster";
+const DIVERGED: Cause = Cause::Corrupt;
 
 /// A command for the watch task. The channel is unbounded because each watch has only a few commands in flight.
 pub(crate) enum Command {
@@ -157,10 +157,10 @@ impl Hub {
                 watched.queue.detach();
                 watched.state = if watched.queue.is_created() { State::Interrupted } else { State::Idle };
             }
-            if status.code == Code::Unavailable && status.message == DIVERGED {
+            if status.code == Code::Unavailable && status.reason() == DIVERGED {
                 // The member has canceled the watches that it knew, but not those that were paused or resuming.
                 for (_, watched) in self.watches.extract_if(|_, watched| watched.queue.is_created()) {
-                    watched.queue.invalidate(DIVERGED);
+                    watched.queue.invalidate(DIVERGED.message());
                 }
             }
             if !self.should_retry(&status, &mut choice).await {
@@ -182,7 +182,7 @@ impl Hub {
     /// Returns `true` if the stream should be reopened after this error.
     async fn should_retry(&mut self, status: &Status, choice: &mut Choice) -> bool {
         // With `require_leader`, the caller must see the "no leader" error.
-        let must_report = self.client.scope.require_leader && status.message == "etcdserver: no leader";
+        let must_report = self.client.scope.require_leader && status.reason() == Cause::NoLeader;
         !must_report && self.client.should_reopen(status, &self.token, choice).await
     }
 
@@ -403,7 +403,7 @@ impl Hub {
             .pending
             .pop_front()
             .ok_or_else(|| Status::broken("the server created a watch that was not requested"))?;
-        if response.canceled && is_token_rejected(reason(&response)) {
+        if response.canceled && Cause::of(&response.cancel_reason).needs_login() {
             return Err(Status::new(Code::Unauthenticated, reason(&response)));
         }
         let (id, watched) = (response.watch_id, self.watches.get_mut(&address(&queue)));

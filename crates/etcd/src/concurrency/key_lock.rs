@@ -9,13 +9,13 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ::bytes::Bytes;
 use tokio::sync::{OwnedMutexGuard, watch};
-use tokio::time::{Instant, timeout_at};
 
 use super::wait::{back_off, delete_created};
+use crate::time::timeout_at;
 use crate::transport::balancer::lock;
 use crate::{Client, Error};
 

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use ::bytes::Bytes;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use super::wait::{delete_created, unique};
 use super::work_queue::CLAIMS;
 use crate::client::State;
 use crate::runtime::spawn_independent;
+use crate::time::{sleep, timeout};
 use crate::transport::balancer::lock;
 use crate::{Client, Error, Lease, LeaseId};
 
@@ -189,6 +189,12 @@ impl Tenure {
     /// Such a key must not be used again, because its place in the wait queue has passed to the next waiter.
     pub(super) fn was_released(&self, created: i64) -> bool {
         lock(&self.ledger.entries).was_released(self.ledger.recipe(&self.id.0), created)
+    }
+
+    /// Returns `true` if a new key has the revision of the session's last one, which a restore makes possible. The
+    /// earlier guard's condition would hold for it.
+    pub(super) fn repeats(&self, created: i64) -> bool {
+        lock(&self.ledger.entries).released(self.ledger.recipe(&self.id.0)).is_some_and(|last| last.created == created)
     }
 
     /// Records the creation revision of the key.

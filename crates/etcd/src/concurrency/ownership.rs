@@ -7,12 +7,12 @@ use ::bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 use tracing::{debug, warn};
 
 use super::Session;
 use super::wait::{back_off, deletion};
 use crate::client::State;
+use crate::time::sleep;
 use crate::transport::balancer::lock;
 use crate::{Client, Error, KeyValue, LeaseId, LeaseLost};
 

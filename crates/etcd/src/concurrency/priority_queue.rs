@@ -1,13 +1,12 @@
 //! Implements a distributed priority queue.
 
-use super::layout::{Layout, directory};
+use super::layout::Layout;
 use super::queue::{Dequeues, Items, Order};
 use crate::{Client, Compare, Error, Get, IntoBytes, KeyValue, Put, Txn};
 
 /// A distributed queue that delivers items by priority, and in FIFO order within a priority.
 ///
-/// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. Interoperates with Go's
-/// `recipe.PriorityQueue`.
+/// Delivery is at most once, as in a [`Queue`](super::Queue). Interoperates with Go's `recipe.PriorityQueue`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -28,7 +27,7 @@ pub struct PriorityQueue {
 impl PriorityQueue {
     /// Creates a handle to the queue `name`.
     pub fn new(client: &Client, name: impl IntoBytes) -> PriorityQueue {
-        let items = Items { client: client.clone(), directory: directory(name), order: Order::Priority };
+        let items = Items::new(client, name, Order::Priority);
         PriorityQueue { items, dequeues: Dequeues::default() }
     }
 
@@ -43,11 +42,17 @@ impl PriorityQueue {
         // Every enqueue writes this key, so if two pick the same sequence number, one of them retries.
         let counter = [b"__", &prefix[..]].concat();
         loop {
-            let found = Layout::Prioritized.first(client, directory, Get::new(&prefix).last_key().keys_only()).await?;
-            let number = found.first().map_or(Ok(0), |last| number(&last.key).map(|n| n + 1))?;
+            let last = Layout::Prioritized.first(client, directory, Get::new(&prefix).last_key().keys_only());
+            // A range, unlike a single key, is never served by the leasing cache.
+            let enqueues = client.get(&counter).range([&counter[..], b"\0"].concat()).into_future();
+            let (found, enqueues) = tokio::try_join!(last, enqueues)?;
+            // A number is not used again, because a canceled dequeue may put its item back.
+            let unused = enqueues.first().map_or(0, |counter| counter.version.unsigned_abs());
+            let number = found.first().map_or(Ok(0), |last| number(&last.key).map(|n| n + 1))?.max(unused);
             let key = [&prefix[..], format!("/{number:016}").as_bytes()].concat();
             let txn = Txn::new()
-                .when(Compare::mod_revision(&counter).lt(found.revision() + 1))
+                .when(Compare::mod_revision(&counter).lt(found.revision().min(enqueues.revision()) + 1))
+                .when(Compare::missing(&key))
                 .then(Put::new(&counter, ""))
                 .then(Put::new(key, &item));
             if client.execute(txn).await?.succeeded {
@@ -64,7 +69,9 @@ impl PriorityQueue {
     ///
     /// This method is cancel safe, and makes progress in a `select!` loop: the next call on this handle or a clone
     /// continues where a canceled one stopped. If none follows within a second, an item that was already removed is
-    /// put back. Dropping the last handle does that at once, even while `main` returns.
+    /// put back in its place, and the next call starts over. Dropping the last handle puts it back at once, even while
+    /// `main` returns. If a producer in Go or from an older release has taken that place, the item follows the others
+    /// of its priority.
     pub async fn dequeue(&self) -> Result<KeyValue, Error> {
         self.dequeues.run(|| self.items.clone().dequeue()).await
     }
@@ -73,7 +80,7 @@ impl PriorityQueue {
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe. An item that was already removed is put back.
+    /// This method is cancel safe. An item that was already removed is put back in its place.
     pub async fn try_dequeue(&self) -> Result<Option<KeyValue>, Error> {
         self.items.try_dequeue(&self.dequeues).await
     }

@@ -1,24 +1,23 @@
 //! Implements a distributed FIFO queue.
 
 mod head;
+mod returned;
 
 use super::layout::{Layout, directory};
 use super::resumable::Resumable;
+use super::undo::Undos;
 use super::wait::{back_off, next_batch, retry, unique};
-use crate::release::{Release, Request};
-use crate::{Client, Compare, Delete, Error, Get, IntoBytes, KeyValue, Put, Txn};
+use crate::{Client, Compare, Delete, Error, Get, IntoBytes, KeyValue, Txn};
 use ::bytes::Bytes;
 use head::{Head, Next};
+use returned::Taken;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::runtime::Handle;
-
-/// How long an item can still be put back after its runtime has shut down.
-const REQUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A distributed multi-producer, multi-consumer FIFO queue.
 ///
-/// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. Use a
+/// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. It can also be lost if the
+/// process exits, or a request times out or loses its connection, while the item is being removed or put back. Use a
 /// [`WorkQueue`](super::WorkQueue) if that matters. Interoperates with Go's `recipe.Queue`.
 ///
 /// The exception is an item that a canceled dequeue puts back while the process exits or an embedded member stops. That
@@ -45,7 +44,7 @@ pub struct Queue {
 impl Queue {
     /// Creates a handle to the queue `name`.
     pub fn new(client: &Client, name: impl IntoBytes) -> Queue {
-        let items = Items { client: client.clone(), directory: directory(name), order: Order::Arrival(Arc::default()) };
+        let items = Items::new(client, name, Order::Arrival(Arc::default()));
         Queue { items, dequeues: Dequeues::default() }
     }
 
@@ -67,7 +66,8 @@ impl Queue {
     ///
     /// This method is cancel safe, and makes progress in a `select!` loop: the next call on this handle or a clone
     /// continues where a canceled one stopped. If none follows within a second, an item that was already removed is
-    /// put at the back of the queue. Dropping the last handle does that at once, even while `main` returns.
+    /// put back in its place, and the next call starts over. Dropping the last handle puts it back at once, even while
+    /// `main` returns. Consumers in Go and from older releases find such an item at the back of the queue.
     pub async fn dequeue(&self) -> Result<KeyValue, Error> {
         self.dequeues.run(|| self.items.clone().dequeue()).await
     }
@@ -76,7 +76,7 @@ impl Queue {
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe. An item that was already removed is put at the back of the queue.
+    /// This method is cancel safe. An item that was already removed is put back in its place.
     pub async fn try_dequeue(&self) -> Result<Option<KeyValue>, Error> {
         self.items.try_dequeue(&self.dequeues).await
     }
@@ -90,7 +90,8 @@ pub(super) struct Items {
     pub(super) client: Client,
     /// The prefix of the items' keys.
     pub(super) directory: Bytes,
-    pub(super) order: Order,
+    order: Order,
+    undos: Arc<Undos>,
 }
 
 #[derive(Clone, Debug)]
@@ -100,6 +101,10 @@ pub(super) enum Order {
 }
 
 impl Items {
+    pub(super) fn new(client: &Client, name: impl IntoBytes, order: Order) -> Items {
+        Items { client: client.clone(), directory: directory(name), order, undos: Arc::default() }
+    }
+
     pub(super) async fn try_dequeue(&self, canceled: &Dequeues) -> Result<Option<KeyValue>, Error> {
         if let Some(item) = canceled.take_ready().await {
             return item.map(Some);
@@ -132,7 +137,8 @@ impl Items {
     }
 
     async fn next(&self) -> Result<Next, Error> {
-        let Items { client, directory, order } = self;
+        let Items { client, directory, order, undos } = self;
+        undos.finished().await;
         if let Order::Arrival(head) = order {
             return head.next(client, directory).await;
         }
@@ -147,42 +153,28 @@ impl Items {
         next_batch(&mut puts.monitored().await?).await.map(drop)
     }
 
-    /// Removes an item. Returns `None` if another consumer removed it first.
-    async fn take(&self, item: KeyValue) -> Result<Option<KeyValue>, Error> {
-        let delete = Txn::new().when(Compare::mod_revision(&item.key).eq(item.mod_revision));
-        let delete = delete.then(Delete::new(&item.key).prev_kv());
-        let mut taken = Taken { client: self.client.clone(), runtime: Handle::current(), item: None };
-        // Use a separate task, so that the outcome is observed even if the caller drops this future.
-        let taking = tokio::spawn(async move {
-            let response = taken.client.execute(delete).await?;
-            taken.item = response.responses.first().and_then(|deleted| deleted.as_delete()?.previous.first()).cloned();
-            Ok(taken)
-        });
-        taking.await.map_err(|_| Error::Canceled)?.map(|mut taken| taken.item.take())
-    }
-}
-
-/// An item that was removed but not yet delivered. Dropping it puts the item back.
-struct Taken {
-    client: Client,
-    runtime: Handle,
-    item: Option<KeyValue>,
-}
-
-impl Drop for Taken {
-    fn drop(&mut self) {
-        if let Some(item) = self.item.take() {
-            let client = self.client.clone();
-            let put = Txn::new().when(Compare::missing(&item.key)).then(Put::new(&item.key, &item.value));
-            // Repeating the put can deliver the item twice, so that happens only if a shutdown interrupts the task.
-            let at_exit =
-                Release { client: client.clone(), request: Request::Commit(put.clone()), ttl: REQUEUE_TIMEOUT };
-            at_exit.spawn_with(&self.runtime, async move {
-                if let Err(error) = client.execute(put).await {
-                    tracing::warn!(key = %item.key_str(), %error, "failed to requeue an item after a canceled dequeue");
-                }
-                true
+    /// Removes an item, or a returned one that precedes it. Returns `None` if another consumer was faster.
+    async fn take(&self, mut item: KeyValue) -> Result<Option<KeyValue>, Error> {
+        loop {
+            let mut delete = Txn::new().when(Compare::mod_revision(&item.key).eq(item.mod_revision));
+            if let Some((start, end)) = self.returned_before(&item.key) {
+                let first = Get::new(&start).range(&end).keys_only().limit(1);
+                delete = delete.when(Compare::missing(start).range(end)).or_else(first);
+            }
+            let delete = delete.then(Delete::new(&item.key).prev_kv());
+            let (_caller, ticket) = self.undos.begin();
+            let mut taken = Taken { items: self.clone(), runtime: Handle::current(), ticket, item: None };
+            // Use a separate task, so that the outcome is observed even if the caller drops this future.
+            let taking = tokio::spawn(async move {
+                let response = taken.items.client.execute(delete).await?;
+                let response = response.responses.first();
+                taken.item = response.and_then(|deleted| deleted.as_delete()?.previous.first()).cloned();
+                Ok::<_, Error>((taken, response.and_then(|returned| returned.as_get()?.first()).cloned()))
             });
+            match taking.await.map_err(|_| Error::Canceled)?? {
+                (_, Some(returned)) => item = returned,
+                (taken, None) => return Ok(taken.deliver()),
+            }
         }
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use ::bytes::Bytes;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::ownership::gone;
 use super::wait::commit_idempotent;
+use crate::time::sleep;
 use crate::transport::balancer::lock;
 use crate::{Client, Error, IntoBytes, Lease, Put, Txn};
 

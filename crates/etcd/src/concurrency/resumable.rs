@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, future, mem, thread};
 
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep_until};
 
+use crate::time::sleep_until;
 use crate::transport::balancer::lock;
 
 /// How long a canceled call is kept.
@@ -117,7 +117,8 @@ impl<T> Timer<T> {
         let expired: Vec<_> = suspended.calls.drain(..due).collect();
         let next = suspended.calls.front().map(|(deadline, _)| *deadline);
         suspended.has_timer = next.is_some();
-        drop((suspended, expired));
+        // The next call must find either a suspended call or its undo.
+        drop((expired, suspended));
         next
     }
 }

@@ -98,7 +98,7 @@ impl Session {
     pub async fn close(self) -> Result<(), Error> {
         let ttl = self.inner.lease.ttl();
         // Renewals have stopped, so the lease expires after one TTL anyway.
-        tokio::time::timeout(ttl, self.inner.lease.revoke()).await.map_err(|_| Error::DeadlineExceeded)?
+        crate::time::timeout(ttl, self.inner.lease.revoke()).await.map_err(|_| Error::DeadlineExceeded)?
     }
 
     /// Stops renewing the lease without revoking it, and returns its ID.

@@ -1,10 +1,10 @@
 //! Provides the retry, wait and delete helpers that the recipes share.
 
+use crate::time::{sleep, timeout};
 use crate::{Client, Compare, Delete, Error, Event, Get, GetResponse, Txn, TxnResponse, Watcher};
 use ::bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::{sleep, timeout};
 
 /// The delay after a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

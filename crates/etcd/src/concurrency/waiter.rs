@@ -117,8 +117,12 @@ impl Waiter {
         loop {
             let response = commit_idempotent(session.client(), &txn, &mut pending.tenure.in_doubt).await?;
             let Some(kv) = response.kvs().find(|kv| kv.key == key) else { return Ok(None) };
-            if !response.succeeded && pending.tenure.was_released(kv.create_revision) {
+            let is_spent = if response.succeeded { Tenure::repeats } else { Tenure::was_released };
+            if is_spent(pending.tenure, kv.create_revision) {
+                // If this future is dropped now, the key must still be deleted.
+                let in_doubt = std::mem::replace(&mut pending.tenure.in_doubt, true);
                 delete_created(session.client(), key, kv.create_revision).await?;
+                pending.tenure.in_doubt = in_doubt;
                 continue;
             }
             drop(pending);

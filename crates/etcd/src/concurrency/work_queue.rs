@@ -3,7 +3,7 @@
 //! | Key | Content |
 //! | --- | --- |
 //! | `NAME/.items/ID` | The item, until it is acknowledged |
-//! | `NAME/.claims/ID` | Empty. It is attached to the lease of the worker that has the item, or of a retry delay. |
+//! | `NAME/.claims/ID` | A token for one delivery, on its worker's lease; or empty, on the lease of a retry delay. |
 //! | `NAME/.deliveries/ID` | Every claim writes it. Its version, minus its value if any, counts the deliveries. |
 //! | `NAME/.idle/PLACE` | Empty. It is attached to the lease of a waiting worker. |
 //!
@@ -11,7 +11,7 @@
 //! holds one claim at a time, so revoking it undoes a claim even if that request is still in flight.
 //!
 //! Only the claims provide exclusion. Workers from version 0.1.0 ignore the idle keys and write no value for the
-//! deliveries, so they can share a queue.
+//! deliveries, so they can share a queue. Older workers neither write nor read tokens.
 
 mod backlog;
 mod claim;
@@ -19,6 +19,7 @@ mod dequeue;
 mod job;
 mod line;
 mod run;
+mod search;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,8 +46,12 @@ use crate::{Client, Error, IntoBytes};
 ///
 /// [`WorkQueue::run`] is a complete worker, with retries and graceful shutdown. [`WorkQueue::dequeue`] returns one job.
 ///
-/// Reuse a handle or its clones. A dequeue then reads only the head of the queue and the jobs in progress. The handle
-/// locates the head again after every 512 items, which makes etcd count the backlog.
+/// Reuse a handle or its clones. A dequeue then reads only the head of the queue. The server counts the items that are
+/// in progress or wait for a retry, but does not send them. The handle locates the head again after every 512 items,
+/// which makes etcd count the backlog.
+///
+/// If you delete the key `NAME/.items/ID` yourself, also delete `NAME/.claims/ID`. Until it expires, a claim without an
+/// item can delay one other item.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -112,8 +117,8 @@ impl WorkQueue {
     ///
     /// This method is cancel safe, and makes progress in a `select!` loop: the next call on this handle or a clone
     /// continues where a canceled one stopped. If none follows within a second, an item that was already claimed
-    /// returns to the queue. That does not count as a delivery, unless the process exits first. Create the handle
-    /// outside the loop.
+    /// returns to its place, and the next call starts over. That does not count as a delivery, unless the process exits
+    /// first. Create the handle outside the loop.
     pub async fn dequeue(&self) -> Result<Job, Error> {
         self.dequeues.run(|| Dequeue::new(&self.backlog).next()).await
     }
@@ -122,7 +127,7 @@ impl WorkQueue {
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe. An item that was already claimed returns to the queue, and that does not count as a
+    /// This method is cancel safe. An item that was already claimed returns to its place, and that does not count as a
     /// delivery.
     pub async fn try_dequeue(&self) -> Result<Option<Job>, Error> {
         match self.dequeues.take_ready().await {

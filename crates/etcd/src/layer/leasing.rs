@@ -13,6 +13,7 @@ mod write;
 
 use super::Kind;
 use crate::namespace::Namespace;
+use crate::time::sleep;
 use crate::transport::balancer::lock;
 use crate::{Client, Compare, Delete, Error, Event, Get, IntoBytes, KeyValue, Lease, LeaseId, Op, OpResponse, Put};
 use crate::{GetResponse, Watcher};
@@ -21,7 +22,6 @@ use cache::{Cache, Found};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tracing::debug;
 
 /// The value that a writer stores in a leasing key to revoke it.

@@ -3,13 +3,13 @@
 mod monitor;
 
 use super::{Instance, Service, ServiceChange, ServiceChanges};
+use crate::time::sleep;
 use monitor::{Health, Monitor};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::Sender;
-use tokio::time::sleep;
 use tonic::transport::channel::Change;
 use tonic::transport::{Channel, Endpoint};
 use tracing::debug;

@@ -1,6 +1,7 @@
 //! Lists a prefix and then watches it, which is enough to maintain a local copy.
 
 use crate::stream::{Work, awaited};
+use crate::time::sleep;
 use crate::watch::Watcher;
 use crate::{Client, Error, Event, GetResponse, IntoBytes, KeyValue};
 use ::bytes::Bytes;
@@ -10,7 +11,6 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::time::sleep;
 use tracing::debug;
 
 /// The number of keys per page of the listing.

@@ -8,18 +8,20 @@ use super::connection::Connection;
 use super::dial::{Failure, dial};
 use super::endpoint::Endpoint;
 use crate::config::deadline_after;
+use crate::time::sleep;
 use crate::{Config, Status};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 /// The bounds of the exponential backoff for reconnecting.
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// How long a twin waits for a connection of its own before it borrows one.
+const BORROW_DELAY: Duration = Duration::from_millis(250);
 
 /// Selects one of the established connections.
 #[derive(Copy, Clone, Debug, Default)]
@@ -29,6 +31,8 @@ pub(crate) enum Choice {
     Any,
     /// Any connection except this one, unless it is the only one.
     Not(u64),
+    /// Like `Not`, but a [twin](Balancer::twin) rather borrows a connection than uses this one again.
+    Avoid(u64),
     /// This connection, if it is still established.
     This(u64),
 }
@@ -47,6 +51,8 @@ pub(crate) struct Balancer {
     changes: watch::Sender<u64>,
     /// The result of [`Balancer::twin`].
     twin: OnceLock<Arc<Balancer>>,
+    /// The balancer whose twin this is.
+    lender: Weak<Balancer>,
 }
 
 /// The state of one endpoint.
@@ -89,6 +95,7 @@ impl Balancer {
             has_unreported: AtomicBool::new(false),
             changes: watch::Sender::new(0),
             twin: OnceLock::new(),
+            lender: Weak::new(),
         };
         balancer.set_endpoints(endpoints);
         balancer
@@ -128,12 +135,14 @@ impl Balancer {
         Balancer::new(lock(&self.slots).iter().map(|slot| slot.endpoint.clone()).collect(), config)
     }
 
-    /// Returns a second balancer that makes its own connections, and follows the endpoints of this one.
-    pub(crate) fn twin(&self) -> Arc<Balancer> {
+    /// Returns a second balancer that makes its own connections, and follows the endpoints of this one. While it
+    /// cannot connect, it borrows the connections of this one.
+    pub(crate) fn twin(self: &Arc<Balancer>) -> Arc<Balancer> {
         // The lock keeps the endpoints from changing until the twin is there to follow them.
         let slots = lock(&self.slots);
         let endpoints = || slots.iter().map(|slot| slot.endpoint.clone()).collect();
-        Arc::clone(self.twin.get_or_init(|| Arc::new(Balancer::new(endpoints(), Arc::clone(&self.config)))))
+        let twin = || Balancer { lender: Arc::downgrade(self), ..Balancer::new(endpoints(), Arc::clone(&self.config)) };
+        Arc::clone(self.twin.get_or_init(|| Arc::new(twin())))
     }
 
     /// Returns the connections that accept requests.
@@ -151,9 +160,19 @@ impl Balancer {
         }
         let first = self.next.fetch_add(1, Ordering::Relaxed);
         let nth = |offset: usize| &ready[first.wrapping_add(offset) % ready.len()];
-        let is_excluded = |c: &Connection| matches!(choice, Choice::Not(id) if id == c.id);
+        let is_excluded = |c: &Connection| matches!(choice, Choice::Not(id) | Choice::Avoid(id) if id == c.id);
         let usable = (0..ready.len()).map(nth).filter(|c| !c.is_draining());
-        usable.min_by_key(|c| (is_excluded(c), c.health.is_stalled())).cloned()
+        let own = Arc::clone(usable.min_by_key(|c| (is_excluded(c), c.health.is_stalled()))?);
+        drop(ready);
+        if matches!(choice, Choice::Avoid(id) if id == own.id) {
+            self.borrowed(choice).or(Some(own))
+        } else {
+            Some(own)
+        }
+    }
+
+    fn borrowed(&self, choice: Choice) -> Option<Arc<Connection>> {
+        self.lender.upgrade()?.pick(choice)
     }
 
     /// Returns a connection, waiting until the dial timeout expires or every endpoint has failed permanently.
@@ -179,6 +198,7 @@ impl Balancer {
         }
         let mut changes = self.changes.subscribe();
         let deadline = deadline_after(self.config.connection_wait);
+        let mut borrow_at = (self.lender.strong_count() > 0).then(|| Instant::now() + BORROW_DELAY);
         loop {
             self.start();
             changes.mark_unchanged();
@@ -187,16 +207,23 @@ impl Balancer {
                 return Ok(connection);
             }
             if let Some(cause) = self.permanent_failures() {
-                return Err(Status::unreachable(cause));
+                return self.borrowed(choice).ok_or_else(|| Status::unreachable(cause));
             }
             let changed = changes.changed();
-            let waited = match deadline {
-                Some(until) => tokio::time::timeout_at(until, changed).await.is_ok(),
+            let waited = match deadline.into_iter().chain(borrow_at).min() {
+                Some(until) => crate::time::timeout_at(until, changed).await.is_ok(),
                 None => changed.await.is_ok(),
             };
-            if !waited {
+            if waited {
+                continue;
+            }
+            if let Some(connection) = self.borrowed(choice) {
+                return Ok(connection);
+            }
+            if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Err(Status::unreachable(self.failures()));
             }
+            borrow_at = borrow_at.map(|_| Instant::now() + BORROW_DELAY);
         }
     }
 

@@ -3,14 +3,14 @@
 use super::dial::{Handshake, SendRequest};
 use super::endpoint::Endpoint;
 use super::health::Health;
+use crate::time::{sleep, timeout};
 use crate::{Config, Status};
 use cetera_proto::services::{METHODS, MethodId};
 use http::Uri;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 /// Go gRPC servers close connections that ping too often or while no RPC is in flight.

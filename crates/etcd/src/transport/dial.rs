@@ -5,6 +5,7 @@ use super::preface::PrefaceCheck;
 #[cfg(not(no_tls))]
 use super::sniff::{FirstByte, Sniffed};
 use crate::Config;
+use crate::time::sleep;
 #[cfg(not(no_tls))]
 use crate::tls::{HandshakeError, Tls};
 use ::bytes::Bytes;
@@ -14,7 +15,6 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 #[cfg(not(no_tls))]
 use tokio_rustls::rustls;
 
@@ -71,7 +71,7 @@ pub(crate) async fn dial(endpoint: &Endpoint, config: &Config) -> Result<Handsha
         handshake(open(endpoint).await?, false, config).await
     };
     let timed_out = |_| Failure::transient(format!("no response within {:?}", config.dial_timeout));
-    tokio::time::timeout(config.dial_timeout, connecting).await.map_err(timed_out)?
+    crate::time::timeout(config.dial_timeout, connecting).await.map_err(timed_out)?
 }
 
 #[cfg(not(no_tls))]
@@ -189,20 +189,13 @@ async fn open_secure(
 /// Classifies a failed TLS handshake.
 #[cfg(not(no_tls))]
 fn tls_failure(error: &io::Error) -> Failure {
-    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+    match crate::tls::rustls_error(error) {
         Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
             Failure::permanent("the server does not use TLS; use an http:// or unix: endpoint")
         }
         // Errors from rustls are permanent, but I/O errors may be transient.
         found => Failure { permanent: found.is_some(), cause: format!("TLS: {error}") },
     }
-}
-
-/// Returns whether the server rejected the client's certificate, which TLS 1.3 reports only after the handshake. This
-/// can be transient, because servers reload their CAs and revocation lists. h2 keeps only the text of the error.
-fn is_certificate_rejection(error: &h2::Error) -> bool {
-    let text = error.to_string();
-    text.contains("received fatal alert") && !text.contains("CertificateRequired")
 }
 
 /// Starts HTTP/2 and waits for the server's preface.
@@ -224,7 +217,6 @@ async fn handshake(socket: Box<dyn Socket>, tls: bool, config: &Config) -> Resul
         biased;
         _ = &mut preface_received => Ok(Handshake { send, pings, driver, tls }),
         ended = &mut driver => Err(match ended {
-            Err(e) if is_certificate_rejection(&e) => Failure::transient(e),
             Err(e) if e.get_io().is_some_and(|e| e.kind() == io::ErrorKind::InvalidData) => Failure::permanent(e),
             Err(e) => Failure::transient(e),
             Ok(()) => Failure::transient("the server closed the connection during the handshake"),

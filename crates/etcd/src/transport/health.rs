@@ -7,7 +7,7 @@
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::{MemberListRequest, MemberListResponse, RangeRequest, RangeResponse};
@@ -15,7 +15,6 @@ use cetera_proto::services::MethodId;
 use http::HeaderMap;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::balancer::lock;
@@ -23,6 +22,7 @@ use super::connection::Connection;
 use super::message::encode;
 use super::stream::unary;
 use crate::bytes::OPEN;
+use crate::time::{sleep, timeout};
 use crate::{Error, Status};
 
 /// A connection is stalled while its probe has been unsuccessful for this long.

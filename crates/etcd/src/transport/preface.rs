@@ -48,7 +48,10 @@ impl<T> PrefaceCheck<T> {
 impl<T: AsyncRead + Unpin> AsyncRead for PrefaceCheck<T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        ready!(Pin::new(&mut self.io).poll_read(cx, buf))?;
+        let read = ready!(Pin::new(&mut self.io).poll_read(cx, buf));
+        #[cfg(not(no_tls))]
+        let read = read.map_err(crate::tls::mark_rejection);
+        read?;
         if self.received.is_some() {
             self.check(&buf.filled()[before..])?;
         }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use ::bytes::Bytes;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 
+use crate::time::sleep;
 use crate::{Client, Error, Get};
 
 /// How long to wait for a quorum before asking a single member.

@@ -1,25 +1,22 @@
-//! Names the keys of a work queue, and finds its unclaimed items.
+//! Names the keys of a work queue, and chooses among its unclaimed items.
 
-use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ::bytes::Bytes;
 
+use super::search::{Found, Ids, search};
 use crate::concurrency::Session;
+use crate::concurrency::undo::Undos;
 use crate::concurrency::wait::random;
 use crate::transport::balancer::lock;
-use crate::{Client, Error, Get};
+use crate::{Client, Error, LeaseId};
 
 pub(super) const ITEMS: &str = ".items/";
 pub(crate) const CLAIMS: &str = ".claims/";
 pub(super) const DELIVERIES: &str = ".deliveries/";
 pub(super) const IDLE: &str = ".idle/";
 
-/// The least number of unclaimed items in a new window.
-const WINDOW: usize = 512;
-/// The number of items that a read includes in case there are more claims than last time.
-const SPARE_ITEMS: usize = 16;
 /// The factor by which a lost item widens a worker's choice. A successful claim halves it.
 const SPREAD_GROWTH: usize = 8;
 const MAX_SPREAD: usize = 512;
@@ -32,17 +29,17 @@ pub(super) struct Backlog {
     pub(super) client: Client,
     pub(super) directory: Bytes,
     pub(super) ttl: Duration,
+    pub(super) undos: Undos,
+    /// The lease of the last dequeue that was canceled while it waited. Its place is not a competitor's.
+    pub(super) abandoned: Mutex<Option<LeaseId>>,
     head: Mutex<Head>,
     /// Sessions that have no claim.
     sessions: Mutex<Vec<Session>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Head {
-    /// A read of the key range at the head of the queue. etcd visits every key in a range, whatever the limit.
-    window: Option<Get>,
-    /// The number of claims at the last read.
-    claims: usize,
+    window: Ids,
     /// The number of unclaimed items among which a worker chooses. It follows the number of competitors.
     spread: usize,
 }
@@ -56,8 +53,9 @@ pub(super) enum Next {
 
 impl Backlog {
     pub(super) fn new(client: &Client, directory: Bytes, ttl: Duration) -> Arc<Backlog> {
-        let head = Mutex::new(Head { window: None, claims: 0, spread: 1 });
-        Arc::new(Backlog { client: client.clone(), directory, ttl, head, sessions: Mutex::default() })
+        let head = Mutex::new(Head { window: Ids::default(), spread: 1 });
+        let (undos, abandoned, sessions) = Default::default();
+        Arc::new(Backlog { client: client.clone(), directory, ttl, undos, abandoned, head, sessions })
     }
 
     pub(super) fn key(&self, kind: &str, id: &[u8]) -> Bytes {
@@ -71,35 +69,26 @@ impl Backlog {
 
     /// Chooses one of the first unclaimed items.
     pub(super) async fn next(&self) -> Result<Next, Error> {
-        let all = |kind| Get::new(self.key(kind, b"")).prefix();
-        loop {
-            let (items, is_window) = match &*lock(&self.head) {
-                Head { window: Some(window), claims, spread } => {
-                    (window.clone().limit((claims + spread + SPARE_ITEMS) as i64), true)
-                }
-                Head { claims, spread, .. } => (all(ITEMS).limit((claims + WINDOW.max(4 * spread)) as i64), false),
-            };
-            let found = self.client.txn().then(all(CLAIMS).keys_only()).then(items.keys_only()).await?;
-            let has_more = found.responses.iter().any(|response| response.as_get().is_some_and(|get| get.more));
-            let claimed: HashSet<&[u8]> = found.kvs().filter_map(|kv| self.id(CLAIMS, &kv.key)).collect();
-            let ids: Vec<&[u8]> = found.kvs().filter_map(|kv| self.id(ITEMS, &kv.key)).collect();
-
-            let mut head = lock(&self.head);
-            let unclaimed: Vec<_> = ids.iter().filter(|id| !claimed.contains(*id)).take(head.spread).collect();
-            head.claims = claimed.len();
-            if unclaimed.len() < head.spread {
-                head.window = None;
-            } else if !is_window && let [first, .., last] = ids[..] {
-                head.window = Some(Get::new(self.key(ITEMS, first)).range(self.key(ITEMS, last)));
+        self.undos.finished().await;
+        let Found { mut unclaimed, revision, window } = loop {
+            let Head { window, spread } = lock(&self.head).clone();
+            match search(self, window, spread).await {
+                Err(Error::Compacted { .. }) => {}
+                found => break found?,
             }
-            if !unclaimed.is_empty() {
-                return Ok(Next::Item(Bytes::copy_from_slice(unclaimed[random() as usize % unclaimed.len()])));
-            }
-            if !is_window && !has_more {
-                head.spread = 1;
-                return Ok(Next::EmptyAt(found.revision()));
-            }
+        };
+        let mut head = lock(&self.head);
+        head.window = window;
+        if unclaimed.is_empty() {
+            head.spread = 1;
+            return Ok(Next::EmptyAt(revision));
         }
+        Ok(Next::Item(unclaimed.swap_remove(random() as usize % unclaimed.len())))
+    }
+
+    /// Returns the directory of the default dead-letter queue.
+    pub(super) fn dead_letter(&self) -> Bytes {
+        self.key("dead/", b"")
     }
 
     /// Records whether a claim succeeded, or another worker was faster.

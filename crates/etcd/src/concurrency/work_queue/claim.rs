@@ -8,7 +8,8 @@ use tracing::debug;
 use super::Job;
 use super::backlog::{Backlog, CLAIMS, DELIVERIES, ITEMS};
 use crate::concurrency::Session;
-use crate::concurrency::wait::commit_idempotent;
+use crate::concurrency::undo::Ticket;
+use crate::concurrency::wait::{commit_idempotent, random, retry};
 use crate::release::{Release, Request};
 use crate::{Client, Code, Compare, Delete, Error, Get, KeyValue, Op, Put, Status, Txn};
 
@@ -28,6 +29,8 @@ pub(super) async fn claim(
     leave: Option<Delete>,
 ) -> Result<Outcome, Error> {
     let [item, claim, deliveries] = [ITEMS, CLAIMS, DELIVERIES].map(|kind| backlog.key(kind, &id));
+    // A session serves many deliveries, and revisions repeat after a restore, so neither identifies this one.
+    let token = Bytes::from(format!("{:016x}", random()));
     let reads = [Get::new(&item), Get::new(&deliveries)];
     let count = Txn::new()
         .when(Compare::exists(&deliveries))
@@ -35,15 +38,16 @@ pub(super) async fn claim(
         .or_else(Put::new(&deliveries, ""));
     let txn = Txn::new()
         .when_all([Compare::exists(&item), Compare::missing(&claim)])
-        .then(Put::new(&claim, "").lease(&session))
+        .then(Put::new(&claim, &token).lease(&session))
         .then(count)
         .then_all(leave)
         .then_all(reads.clone())
         // An attempt whose response was lost may have succeeded.
-        .or_else(Txn::new().when(Compare::lease(&claim).eq(&session)).then_all(reads));
+        .or_else(Txn::new().when(Compare::value(&claim).eq(&token)).then_all(reads));
 
     let mut tenure = session.tenure(&claim);
-    let undelivered = Undelivered(Some(Claim { session: session.clone(), claim, deliveries }));
+    let (_caller, ticket) = backlog.undos.begin();
+    let undelivered = Undelivered(Some(Claim { session: session.clone(), claim, deliveries, _ticket: ticket }));
     let backlog = Arc::clone(backlog);
     // The task sees the response even if the caller is canceled, so the undo cannot overtake the claim.
     let claiming = tokio::spawn(async move {
@@ -56,11 +60,12 @@ pub(super) async fn claim(
         };
         let mut kvs = response.kvs();
         let outcome = match (kvs.next(), kvs.next()) {
-            // A restore can bring back a released claim. The sweep deletes it, so it does not count as won.
-            (Some(item), Some(deliveries)) if response.succeeded || !tenure.was_released(deliveries.mod_revision) => {
+            (Some(item), Some(deliveries)) => {
                 tenure.confirm(deliveries.mod_revision);
-                Outcome::Won(Box::new(Job::new(backlog, session, tenure, id, item.clone(), deliveries)))
+                Outcome::Won(Box::new(Job::new(backlog, session, tenure, id, token, item.clone(), deliveries)))
             }
+            // The claim may still arrive, so its lease must end.
+            _ if tenure.in_doubt => return Err(Error::LeaseLost),
             _ => Outcome::Lost(session),
         };
         Ok((outcome, undelivered))
@@ -92,7 +97,8 @@ impl Drop for Undelivered {
         let fallback = Release { client: session.client().clone(), request, ttl: session.lease().ttl() };
         session.in_background(Some(fallback), |_| async move {
             // In any case, dropping the session releases the item.
-            if let Err(error) = claim.uncount(claim.session.client()).await {
+            let client = claim.session.client().with_timeout(None);
+            if let Err(error) = retry(|| claim.uncount(&client)).await {
                 debug!(key = ?claim.claim, %error, "failed to undo a claim, which may count as a delivery");
             }
         });
@@ -103,6 +109,7 @@ struct Claim {
     session: Session,
     claim: Bytes,
     deliveries: Bytes,
+    _ticket: Ticket,
 }
 
 impl Claim {

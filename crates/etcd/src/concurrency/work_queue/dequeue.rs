@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::bytes::Bytes;
-use tokio::time::sleep;
 use tracing::warn;
 
 use super::Job;
@@ -15,6 +14,8 @@ use super::line::{self, Place};
 use crate::Error;
 use crate::concurrency::Session;
 use crate::concurrency::wait::back_off;
+use crate::time::sleep;
+use crate::transport::balancer::lock;
 
 /// The delay after the storage quota or a limit has rejected a request.
 const REJECTION_DELAY: Duration = Duration::from_secs(1);
@@ -64,7 +65,7 @@ impl Dequeue {
 
     pub(super) async fn try_next(mut self) -> Result<Option<Job>, Error> {
         let job = self.claim_next().await?.ok();
-        if let Some((session, _)) = self.waiter {
+        if let Some((session, _)) = self.waiter.take() {
             self.backlog.reuse(session);
         }
         Ok(job)
@@ -116,6 +117,14 @@ impl Dequeue {
         match self.waiter.take().filter(|(session, _)| session.is_alive()) {
             Some(waiter) => Ok(waiter),
             None => Ok((self.backlog.session().await?, None)),
+        }
+    }
+}
+
+impl Drop for Dequeue {
+    fn drop(&mut self) {
+        if let Some((session, Some(_))) = &self.waiter {
+            *lock(&self.backlog.abandoned) = Some(session.into());
         }
     }
 }

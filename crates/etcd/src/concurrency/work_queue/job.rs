@@ -7,14 +7,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::bytes::Bytes;
-use tokio::time::sleep;
+use tokio::sync::watch;
 
 use super::backlog::{Backlog, CLAIMS, DELIVERIES, ITEMS};
-use super::claim::{delivery_count, is_rejection};
+use super::claim::delivery_count;
 use crate::concurrency::Session;
 use crate::concurrency::ledger::Tenure;
 use crate::concurrency::ownership::Ownership;
 use crate::concurrency::wait::{commit_idempotent, retry};
+use crate::time::sleep;
 use crate::{Compare, Delete, Error, KeyValue, LeaseLost, OpResponse, Put, Txn, TxnResponse};
 
 /// How long a finished job waits for the cluster after its claim was lost.
@@ -34,11 +35,18 @@ pub struct Job {
     backlog: Arc<Backlog>,
     ownership: Ownership,
     session: Session,
-    _tenure: Tenure,
+    tenure: Tenure,
     id: Bytes,
+    /// The value of the claim.
+    token: Bytes,
     item: KeyValue,
     deliveries: i64,
     claimed_at: i64,
+    /// The directory of the dead-letter queue.
+    pub(super) dead_letter: Bytes,
+    has_failed: AtomicBool,
+    /// Whether the job has given up its claim. A handler can keep the job for longer, but not use its session.
+    is_finished: watch::Sender<bool>,
 }
 
 impl Job {
@@ -47,11 +55,25 @@ impl Job {
         session: Session,
         tenure: Tenure,
         id: Bytes,
+        token: Bytes,
         item: KeyValue,
         deliveries: &KeyValue,
     ) -> Job {
         let (claimed_at, deliveries) = (deliveries.mod_revision, delivery_count(deliveries));
-        Job { backlog, ownership: Ownership::default(), session, _tenure: tenure, id, item, deliveries, claimed_at }
+        Job {
+            dead_letter: backlog.dead_letter(),
+            backlog,
+            ownership: Ownership::default(),
+            session,
+            tenure,
+            id,
+            token,
+            item,
+            deliveries,
+            claimed_at,
+            has_failed: AtomicBool::new(false),
+            is_finished: watch::Sender::new(false),
+        }
     }
 
     /// Returns the item. Its key is unique and the same in every delivery, so it can serve as an idempotency key.
@@ -90,7 +112,7 @@ impl Job {
     ///
     /// This method is not cancel safe. If its future is dropped, the item may stay claimed until the lease expires.
     pub async fn release(self) -> Result<(), Error> {
-        self.session.close().await
+        self.postpone(Duration::ZERO).await
     }
 
     /// Returns the item to the queue after at least `delay`, even if this process exits meanwhile.
@@ -109,18 +131,79 @@ impl Job {
         self.postpone(delay).await
     }
 
-    /// Waits until the claim is lost, after which another worker may receive the item.
+    /// Moves the item to the [dead-letter queue](super::Run::dead_letter) without further attempts.
+    ///
+    /// Use this for an item that can never succeed. A [worker](super::WorkQueue::run) then neither acknowledges nor
+    /// retries the job, whatever its handler returns.
+    ///
+    /// ```
+    /// # cetera_testing::example! { |client|
+    /// # client.work_queue("/mail").enqueue("nowhere").await?;
+    /// let worker = client.work_queue("/mail").run(|job| async move {
+    ///     if !job.item().value.contains(&b'@') {
+    ///         return job.fail_permanently().await;
+    ///     }
+    ///     // …
+    ///     Ok(())
+    /// });
+    /// worker.until_empty().await?;
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Job::ack`], or if the dead-letter queue rejects the item. The item may then be delivered again.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe. If its future is dropped, the item is either moved or delivered again.
+    pub async fn fail_permanently(&self) -> Result<(), Error> {
+        self.has_failed.store(true, Ordering::Relaxed);
+        self.remove(Some(&self.dead_letter)).await?;
+        tracing::warn!(key = ?self.item.key, queue = ?self.dead_letter, "moved an item to the dead-letter queue");
+        Ok(())
+    }
+
+    /// Waits until the claim is lost or given up, after which another worker may receive the item.
     ///
     /// # Cancel safety
     ///
     /// This method is cancel safe.
     pub async fn lost(&self) -> LeaseLost {
-        self.ownership.lost(&self.session, &self.key(CLAIMS), self.claimed_at).await
+        let (key, mut is_finished) = (self.key(CLAIMS), self.is_finished.subscribe());
+        tokio::select! {
+            biased;
+            true = async { is_finished.wait_for(|&is| is).await.is_ok() } => LeaseLost::Ended,
+            reason = self.ownership.lost(&self.session, &key, self.claimed_at) => reason,
+        }
     }
 
     /// Returns a transaction condition that is true while this job has the claim.
+    ///
+    /// It belongs to this delivery, so it stays false while the item is retried, even by the same worker.
     pub fn is_owner(&self) -> Compare {
-        Compare::lease(self.key(CLAIMS)).eq(&self.session)
+        Compare::value(self.key(CLAIMS)).eq(&self.token)
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        *self.is_finished.borrow()
+    }
+
+    /// Ends the job's use of its session. `is_released` means that the claim has left the session's lease.
+    pub(super) fn finish(&self, is_released: bool) {
+        if self.is_finished.send_replace(true) {
+            return;
+        }
+        // A delayed copy of the request that made the claim would make it again.
+        if is_released && !self.tenure.in_doubt {
+            self.backlog.reuse(self.session.clone());
+        } else {
+            self.session.lease().revoke_in_background();
+        }
     }
 
     fn key(&self, kind: &str) -> Bytes {
@@ -129,13 +212,16 @@ impl Job {
 
     /// Removes the item, and adds it to the work queue at the directory `destination` in the same transaction.
     pub(super) async fn remove(&self, destination: Option<&Bytes>) -> Result<(), Error> {
+        if self.is_finished() {
+            return Err(Error::LeaseLost);
+        }
         let add = destination.map(|directory| {
             let put = Put::new([directory, ITEMS.as_bytes(), &self.id].concat(), &self.item.value);
             Txn::new().when(Compare::exists(&self.item.key)).then(put)
         });
         // Revisions repeat after a restore, so they alone do not rule out another worker's claim.
         let unless_claimed = Txn::new()
-            .when_all([Compare::exists(self.key(CLAIMS)), Compare::lease(self.key(CLAIMS)).ne(&self.session)])
+            .when(Compare::value(self.key(CLAIMS)).ne(&self.token))
             .or_else_all(add)
             .or_else_all([ITEMS, CLAIMS, DELIVERIES].map(|kind| Delete::new(self.key(kind))));
         let is_latest = Compare::mod_revision(self.key(DELIVERIES)).lt(self.claimed_at + 1);
@@ -145,12 +231,15 @@ impl Job {
         if !results.filter_map(OpResponse::as_delete).any(|delete| delete.deleted > 0 || in_doubt) {
             return Err(Error::LeaseLost);
         }
-        self.backlog.reuse(self.session.clone());
+        self.finish(true);
         Ok(())
     }
 
     /// Moves the claim to a new lease that is not renewed.
     pub(super) async fn postpone(&self, delay: Duration) -> Result<(), Error> {
+        if self.is_finished() {
+            return Err(Error::LeaseLost);
+        }
         if delay.is_zero() {
             return self.session.clone().close().await;
         }
@@ -168,7 +257,7 @@ impl Job {
                 let _ = client.with_timeout(SHORT_DELAY).revoke_lease(lease).await;
             });
         }
-        self.backlog.reuse(self.session.clone());
+        self.finish(true);
         Ok(())
     }
 
@@ -203,7 +292,7 @@ impl Job {
             let mut rejections = 0;
             loop {
                 match retry(&attempt).await {
-                    Err(error) if is_throttled(&error) && rejections < MAX_REJECTIONS => {
+                    Err(error) if error.reason().is_throttled() && rejections < MAX_REJECTIONS => {
                         rejections += 1;
                         sleep(REJECTION_DELAY).await;
                     }
@@ -220,9 +309,4 @@ impl Job {
             () = giving_up => Err(Error::LeaseLost),
         }
     }
-}
-
-/// Returns `true` for a rejection that passes by itself, unlike a full quota or a limit on keys or bytes.
-fn is_throttled(error: &Error) -> bool {
-    *error == Error::TooManyRequests || is_rejection(error) && error.to_string().contains(" per second")
 }

@@ -5,14 +5,15 @@
 //! then overtakes them, and its claim deletes their places.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ::bytes::Bytes;
-use tokio::time::{Instant, sleep_until};
 
 use super::backlog::{Backlog, CLAIMS, IDLE, ITEMS};
 use crate::concurrency::Session;
 use crate::concurrency::wait::next_batch;
+use crate::time::sleep_until;
+use crate::transport::balancer::lock;
 use crate::{Delete, Error, Event};
 
 /// The second worker in line waits twice this long for the first. Each doubling of its position adds as much again.
@@ -132,10 +133,11 @@ impl Line<'_> {
     }
 
     fn apply(&mut self, batch: &[Event]) {
-        let mut acknowledged = None;
+        let (mut acknowledged, abandoned) = (None, *lock(&self.backlog.abandoned));
         for event in batch {
             let (key, is_delete) = (&event.kv().key, matches!(event, Event::Delete(_)));
-            self.has_competitors |= !is_delete && *key != self.place && self.backlog.id(ITEMS, key).is_none();
+            let is_own = *key == self.place || abandoned.is_some() && event.kv().lease == abandoned;
+            self.has_competitors |= !is_delete && !is_own && self.backlog.id(ITEMS, key).is_none();
             if self.available.is_empty() {
                 self.since = Instant::now();
             }

@@ -16,10 +16,13 @@ use tracing::warn;
 use super::dequeue::Dequeue;
 use super::{Job, WorkQueue};
 use crate::concurrency::layout::directory;
+use crate::time::sleep;
 use crate::{Error, IntoBytes};
 
 /// The retry delay stops doubling at this value.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
+/// How often [`Run::until_empty`] counts the items.
+const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 type Handler = Arc<dyn Fn(Arc<Job>) -> Boxed<Result<(), String>> + Send + Sync>;
@@ -29,7 +32,8 @@ impl WorkQueue {
     ///
     /// If the handler returns `Ok`, the job is acknowledged. If it returns an error or panics, the item is delivered
     /// again after a [delay](Run::retry_delay), and after its [last attempt](Run::max_attempts), it moves to the
-    /// [dead-letter queue](Run::dead_letter). Failures are logged as `tracing` warnings.
+    /// [dead-letter queue](Run::dead_letter). [`Job::fail_permanently`] moves it there at once. Failures are logged as
+    /// `tracing` warnings.
     ///
     /// A handler keeps running through an outage, and the worker then renews its claim if the cluster still has it.
     /// Otherwise, the item may be delivered again while the handler runs. To stop the handler instead, select on
@@ -55,8 +59,8 @@ impl WorkQueue {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the worker's future aborts the running handlers, and their items are delivered again. Use
-    /// [`Run::shutdown_on`] to let them finish.
+    /// Dropping the worker's future aborts the running handlers, and their items are delivered again once no task holds
+    /// their jobs. Use [`Run::shutdown_on`] to let them finish.
     pub fn run<F, E>(&self, handler: impl Fn(Arc<Job>) -> F + Send + Sync + 'static) -> Run
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
@@ -66,9 +70,9 @@ impl WorkQueue {
             let handling = handler(job);
             Box::pin(async move { handling.await.map_err(|error| error.to_string()) })
         });
-        let dead_letter = [&self.backlog.directory[..], b"dead/"].concat().into();
+        let dead_letter = self.backlog.dead_letter();
         let policy = Policy { handler, retry_delay: Duration::from_secs(1), max_attempts: 5, dead_letter };
-        Run { queue: self.clone(), policy, concurrency: 1, shutdown: Box::pin(pending()) }
+        Run { queue: self.clone(), policy, concurrency: 1, until_empty: false, shutdown: Box::pin(pending()) }
     }
 }
 
@@ -78,6 +82,7 @@ pub struct Run {
     queue: WorkQueue,
     policy: Policy,
     concurrency: usize,
+    until_empty: bool,
     shutdown: Boxed<()>,
 }
 
@@ -120,13 +125,31 @@ impl Run {
         self
     }
 
-    /// Stops taking jobs when `signal` completes. The worker returns once its running jobs have finished.
+    /// Drains the worker when `signal` completes: it takes no more jobs, and returns when its current ones finish.
+    #[doc(alias = "drain")]
     pub fn shutdown_on(self, signal: impl Future + Send + 'static) -> Run {
         Run { shutdown: Box::pin(async { drop(signal.await) }), ..self }
     }
 
+    /// Also drains the worker when the queue has no items left, not even claimed ones or ones that wait for a retry.
+    pub fn until_empty(self) -> Run {
+        Run { until_empty: true, ..self }
+    }
+
     async fn work(self) -> Result<(), Error> {
-        let Run { queue: WorkQueue { backlog, .. }, policy, concurrency, mut shutdown } = self;
+        let Run { queue, policy, concurrency, until_empty, shutdown } = self;
+        let backlog = &queue.backlog;
+        let emptied = async {
+            while queue.backlog().await != Ok(0) {
+                sleep(EMPTY_CHECK_INTERVAL).await;
+            }
+        };
+        let mut shutdown = pin!(async {
+            tokio::select! {
+                () = shutdown => {}
+                () = emptied, if until_empty => {}
+            }
+        });
         if concurrency == 0 || policy.max_attempts == 0 {
             return Err(Error::Invalid("the concurrency and the number of attempts must be at least 1".to_string()));
         }
@@ -137,7 +160,7 @@ impl Run {
         let mut is_stopping = false;
         while !is_stopping && result.is_ok() {
             while running.try_join_next().is_some() {}
-            let dequeue = Dequeue::new(&backlog);
+            let dequeue = Dequeue::new(backlog);
             let is_claiming = Arc::clone(&dequeue.is_claiming);
             let taking = async {
                 if running.len() >= concurrency {
@@ -155,7 +178,7 @@ impl Run {
                 () = stopped => break,
                 taken = taking => taken,
             };
-            result = taken.map(|job| drop(running.spawn(Arc::clone(&policy).process(Arc::new(job)))));
+            result = taken.map(|job| drop(running.spawn(Arc::clone(&policy).process(job))));
         }
         while running.join_next().await.is_some() {}
         result
@@ -180,17 +203,22 @@ impl fmt::Debug for Run {
 }
 
 impl Policy {
-    async fn process(self: Arc<Policy>, job: Arc<Job>) {
+    async fn process(self: Arc<Policy>, mut job: Job) {
+        job.dead_letter = self.dead_letter.clone();
+        let job = Arc::new(job);
         tokio::select! {
             () = self.attempt(&job) => {}
             never = job.keep_claim() => match never {},
         }
+        // The handler may have passed the job to another task, which must not keep the claim.
+        job.finish(false);
     }
 
     async fn attempt(&self, job: &Arc<Job>) {
         let (key, attempt, last) = (&job.item().key, job.deliveries(), i64::from(self.max_attempts));
         if attempt <= last {
             match self.handle(job).await {
+                Ok(()) if job.has_failed() => {}
                 Ok(()) => {
                     if let Err(error) = job.remove(None).await {
                         warn!(?key, %error, "failed to acknowledge a job; it may run again");
@@ -200,9 +228,12 @@ impl Policy {
                 Err(error) => warn!(?key, attempt, ?error, "a job failed"),
             }
         }
-        if attempt >= last {
-            match job.remove(Some(&self.dead_letter)).await {
-                Ok(()) => return warn!(?key, queue = ?self.dead_letter, "moved an item to the dead-letter queue"),
+        if job.is_finished() {
+            return;
+        }
+        if attempt >= last || job.has_failed() {
+            match job.fail_permanently().await {
+                Ok(()) => return,
                 Err(error) => warn!(?key, %error, "failed to move an item to the dead-letter queue"),
             }
         }

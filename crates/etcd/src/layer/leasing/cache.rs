@@ -5,8 +5,7 @@ use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::RangeRequest;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The maximum number of cached keys. Further keys are read from the cluster.
 const MAX_CACHED: usize = 65_536;

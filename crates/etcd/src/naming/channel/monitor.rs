@@ -6,14 +6,14 @@
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 use tracing::{info, warn};
 
+use crate::time::{sleep, timeout};
 use crate::transport::balancer::lock;
 
 /// The timeout for a connection attempt, unless the endpoint has its own.
