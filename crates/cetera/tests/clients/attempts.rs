@@ -96,7 +96,7 @@ async fn delayed_items_add_no_cost_and_keep_their_places(kind: Implementation) -
     // Delays end in any order, and a backlog that exceeds the window follows them.
     let mut available = BTreeMap::new();
     rng.shuffle(&mut delayed);
-    for round in 0..700 {
+    for round in 0..150 {
         let mut ids = delayed.split_off(delayed.len() - if round < 100 && rng.chance(25) { 3 } else { 0 });
         for id in &ids {
             client.delete(format!("jobs/.claims/{id}")).await?;

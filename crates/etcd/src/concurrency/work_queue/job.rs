@@ -246,7 +246,11 @@ impl Job {
         let client = self.backlog.client.clone();
         let lease = self.persist(|| client.grant_lease(delay)).await?;
         let txn = Txn::new().when(self.is_owner()).then(Put::new(self.key(CLAIMS), "").lease(lease));
-        let (response, in_doubt) = self.commit(&txn).await?;
+        let (response, in_doubt) = match self.commit(&txn).await {
+            // The delay has passed while the request was being retried.
+            Err(Error::LeaseNotFound) => return self.session.clone().close().await,
+            committed => committed?,
+        };
         if !response.succeeded && !in_doubt {
             return Err(Error::LeaseLost);
         }
