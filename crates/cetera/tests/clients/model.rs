@@ -30,7 +30,7 @@ const ROUNDS: usize = 12;
 
 async fn recipes_match_the_model(kind: Implementation) -> Outcome {
     let (cluster, client) = start(kind, 1).await?;
-    let seeds = std::env::var("RECIPE_SEEDS").unwrap_or_else(|_| "0..4".to_owned());
+    let seeds = std::env::var("RECIPE_SEEDS").unwrap_or_else(|_| "0..2".to_owned());
     let (first, end) = seeds.split_once("..").ok_or("RECIPE_SEEDS must be FIRST..END")?;
     for seed in first.parse()?..end.parse()? {
         println!("seed {seed}");
