@@ -43,6 +43,11 @@ pub(crate) fn is_soon(cert: &Cert) -> bool {
     end - now() < SOON_SECONDS.min((end - begin) / 10)
 }
 
+/// Returns whether a certificate has expired, or could during a handshake.
+pub(crate) fn is_over(cert: &Cert) -> bool {
+    *cert.valid.end() - now() <= 1
+}
+
 /// Returns the leaf and its issuers from the same file.
 pub(crate) fn chain(pair: &KeyPair) -> Vec<&Cert> {
     let mut chain = vec![&pair.leaf];

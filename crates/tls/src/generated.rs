@@ -6,9 +6,12 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use cetera_pki::{KeyPair, Source};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose,
 };
+
+use crate::expiry;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -48,9 +51,25 @@ impl Generated {
         self.sign(None).map(Some)
     }
 
-    /// Generates a certificate for the saved key, so that clients that trust the old one keep working until it expires.
+    /// Returns the file with the certificate that will replace the current one.
+    pub(crate) fn next(&self) -> PathBuf {
+        self.dir.join("next.pem")
+    }
+
+    /// Returns the next certificate if it is still good, or else a new one for the saved key.
     pub(crate) fn renew(&self) -> Result<Made, String> {
-        self.sign(std::fs::read_to_string(self.key()).ok().and_then(|pem| rcgen::KeyPair::from_pem(&pem).ok()))
+        let [certificate, key] =
+            [self.next(), self.key()].map(|path| std::fs::read_to_string(path).unwrap_or_default());
+        let next = Made { certificate, key };
+        if next.pair().is_ok_and(|pair| !expiry::is_soon(&pair.leaf)) {
+            return Ok(next);
+        }
+        self.sign(rcgen::KeyPair::from_pem(&next.key).ok())
+    }
+
+    /// Saves the next certificate, so that clients can trust it in advance.
+    pub(crate) fn announce(&self) -> Result<(), String> {
+        write(&self.next(), &self.renew()?.certificate)
     }
 
     fn sign(&self, key: Option<rcgen::KeyPair>) -> Result<Made, String> {
@@ -63,6 +82,11 @@ impl Generated {
         params.not_after = (now + YEAR * years).into();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, "etcd");
+        if key.is_some() {
+            // OpenSSL tries only one of the trusted certificates that share a subject.
+            let seconds = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+            params.distinguished_name.push(DnType::OrganizationalUnitName, format!("renewal {seconds}"));
+        }
         // Clients may use the certificate as their CA.
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyCertSign];
@@ -74,29 +98,34 @@ impl Generated {
 
     /// Saves the certificate and key for the next start.
     pub(crate) fn keep(&self, made: &Made) -> Result<(), String> {
-        let failed = |path: &Path, error: std::io::Error| format!("{}: {error}", path.display());
         std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&self.dir)
-            .map_err(|error| failed(&self.dir, error))?;
+            .map_err(|error| format!("{}: {error}", self.dir.display()))?;
         // Write the certificate last; the files are reused only if both exist.
-        for (path, text) in [(self.key(), &made.key), (self.certificate(), &made.certificate)] {
-            let new = path.with_extension("new");
-            let mut options = std::fs::OpenOptions::new();
-            let written =
-                options.write(true).create(true).truncate(true).mode(0o600).open(&new).and_then(|mut file| {
-                    file.write_all(text.as_bytes())?;
-                    file.sync_all()?;
-                    std::fs::rename(&new, &path)
-                });
-            written.map_err(|error| failed(&path, error))?;
-        }
-        Ok(())
+        write(&self.key(), &made.key)?;
+        write(&self.certificate(), &made.certificate)
     }
 }
 
+fn write(path: &Path, text: &str) -> Result<(), String> {
+    let new = path.with_extension("new");
+    let mut options = std::fs::OpenOptions::new();
+    let written = options.write(true).create(true).truncate(true).mode(0o600).open(&new).and_then(|mut file| {
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        std::fs::rename(&new, path)
+    });
+    written.map_err(|error| format!("{}: {error}", path.display()))
+}
+
 impl Made {
+    pub(crate) fn pair(&self) -> Result<KeyPair, String> {
+        let text = Source::text(self.text());
+        KeyPair::load(&text, &text).map_err(|error| error.message)
+    }
+
     /// Returns the certificate and key as one PEM file.
     pub(crate) fn text(&self) -> String {
         format!("{}{}", self.certificate, self.key)

@@ -41,8 +41,16 @@ struct Inner {
     /// Overrides the host name when verifying servers.
     server_name: OnceLock<String>,
     accepts_any_server: AtomicBool,
-    next_reminder: Mutex<Instant>,
+    /// The time of the next reminder, and the step that the last one took.
+    reminder: Mutex<(Instant, Option<Renewal>)>,
     say: Say,
+}
+
+/// The steps that renew a generated certificate, in order.
+#[derive(Copy, Clone, Eq, Ord, PartialEq, PartialOrd)]
+enum Renewal {
+    Announce,
+    Replace,
 }
 
 impl std::fmt::Debug for Tls {
@@ -105,7 +113,7 @@ impl Tls {
             made: Mutex::new(made),
             server_name: OnceLock::new(),
             accepts_any_server: AtomicBool::new(false),
-            next_reminder: Mutex::new(Instant::now()),
+            reminder: Mutex::new((Instant::now(), None)),
             settings,
             protocols,
             say,
@@ -243,29 +251,48 @@ impl Inner {
         Trust { authorities, revoked, allowed: Arc::clone(&self.allowed) }
     }
 
-    /// Renews a generated certificate and reports the other expiring ones, at most once a day.
+    /// Returns the step that a generated certificate needs now.
+    fn due_renewal(&self) -> Option<Renewal> {
+        let pair = self.shown.as_ref().filter(|_| self.settings.is_generated())?.get(&self.say);
+        let is_soon = expiry::is_soon(&pair.leaf);
+        // A client that trusts a self-signed certificate accepts no other, even for the same key. Peers verify nothing.
+        if expiry::is_over(&pair.leaf) || is_soon && self.settings.port == Port::Peer {
+            return Some(Renewal::Replace);
+        }
+        is_soon.then_some(Renewal::Announce)
+    }
+
+    fn renew(&self, step: Renewal) {
+        let Some((generated, shown)) = self.settings.generated.as_ref().zip(self.shown.as_ref()) else { return };
+        if step == Renewal::Announce {
+            if let Err(error) = generated.announce() {
+                (self.say)(&Notice::Renewed { file: generated.next().display().to_string(), error: Some(error) });
+            }
+            return;
+        }
+        let renewed = generated.renew().and_then(|made| {
+            let pair = made.pair()?;
+            // Use it even if the disk is full.
+            let saved = generated.keep(&made);
+            shown.replace(pair);
+            saved
+        });
+        (self.say)(&Notice::Renewed { file: generated.certificate().display().to_string(), error: renewed.err() });
+    }
+
+    /// Renews a generated certificate and reports the expiring ones, once a day and when a renewal step becomes due.
     fn remind(&self) {
+        let (due, now) = (self.due_renewal(), Instant::now());
         {
-            let mut next = self.next_reminder.lock().unwrap_or_else(PoisonError::into_inner);
-            let now = Instant::now();
-            if now < *next {
+            let mut reminder = self.reminder.lock().unwrap_or_else(PoisonError::into_inner);
+            let (next, done) = *reminder;
+            if now < next && due <= done {
                 return;
             }
-            *next = now + REMIND_EVERY;
+            *reminder = (now + REMIND_EVERY, due);
         }
-        if let Some((generated, shown)) = self.settings.generated.as_ref().zip(self.shown.as_ref())
-            && self.settings.is_generated()
-            && expiry::is_soon(&shown.get(&self.say).leaf)
-        {
-            let renewed = generated.renew().and_then(|made| {
-                let text = Source::text(made.text());
-                let pair = KeyPair::load(&text, &text).map_err(|error| error.message)?;
-                // Use it even if the disk is full.
-                let saved = generated.keep(&made);
-                shown.replace(pair);
-                saved
-            });
-            (self.say)(&Notice::Renewed { file: generated.certificate().display().to_string(), error: renewed.err() });
+        if let Some(step) = due {
+            self.renew(step);
         }
         for expiry in self.expiries().into_iter().filter(|expiry| expiry.is_soon) {
             let (at, past) = (format_time(expiry.not_after), expiry.seconds_left() < 0);

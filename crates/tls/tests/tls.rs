@@ -219,6 +219,35 @@ async fn a_certificate_is_generated_once_and_reused() {
     Tls::load(never, silent()).expect_err("ends at once");
 }
 
+#[tokio::test]
+async fn a_generated_certificate_is_served_until_it_expires_and_its_successor_is_known() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (path, key) = (|name: &str| dir.path().join(name), rcgen::KeyPair::generate().expect("a key"));
+    let read = |name: &str| std::fs::read_to_string(path(name)).expect("a file");
+    std::fs::write(path("key.pem"), key.serialize_pem()).expect("written");
+    let start = |seconds_left| {
+        let mut params = rcgen::CertificateParams::new(vec!["127.0.0.1".into()]).expect("a host");
+        params.not_after = (std::time::SystemTime::now() + Duration::from_secs(seconds_left)).into();
+        let pem = params.self_signed(&key).expect("a certificate").pem();
+        std::fs::write(path("cert.pem"), &pem).expect("written");
+        let generated = Generated { dir: dir.path().to_owned(), hosts: vec!["127.0.0.1".into()], years: 1 };
+        (load(Settings { generated: Some(generated), ..Settings::default() }), pem)
+    };
+    let (server, current) = start(25 * 24 * 3600);
+    assert!(server.expiries()[0].is_soon);
+    assert_eq!(read("cert.pem"), current);
+
+    let next = read("next.pem");
+    let ((server, _), started) = (start(2), Instant::now());
+    while server.expiries()[0].is_soon {
+        assert!(started.elapsed() < Duration::from_secs(60), "the certificate is not replaced");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    assert_eq!(read("cert.pem"), next);
+    let client = load(Settings { ca: path("next.pem").display().to_string(), ..Settings::default() });
+    assert_eq!(shake_hands(&server, &client, "127.0.0.1").await.1, Ok(()));
+}
+
 #[test]
 fn unusable_files_are_reported_with_a_fix() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -96,6 +96,10 @@ impl Warning {
                 "A certificate in the {flag} of {name} expired {left} ago, so new connections that need it fail. \
                  {renew}; no restart is needed. The member's metrics name its subject."
             ),
+            (Topic::ClientCertificate, Some(left)) if flag == "--auto-tls" => format!(
+                "The certificate from the {flag} of {name} expires in {left}, and the member then replaces it. If \
+                 clients verify it, add fixtures/client/next.pem from the data directory to their CA files."
+            ),
             (Topic::PeerCertificate | Topic::ClientCertificate, Some(left)) => format!(
                 "A certificate in the {flag} of {name} expires in {left}. {renew}; no restart is needed. The member's \
                  metrics name its subject."
