@@ -104,7 +104,8 @@ pub enum Event {
     Change(Change),
     /// Transfers leadership. The response is [`Reply::Transferred`] once the target leads (M-7, R-4).
     Transfer {
-        /// The request that waits for the result, if any.
+        /// The operator's request. A transfer without one does not suspend leader placement, and goes to the best
+        /// active voter if its target cannot lead.
         ticket: Option<Ticket>,
         /// The next leader, or 0 for the best active voter.
         to: u64,

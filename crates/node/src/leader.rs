@@ -21,8 +21,10 @@ pub(crate) struct Leader {
     pub(crate) id_term: u64,
     pub(crate) placement: Placement,
     pub(crate) predecessors: BriefLeaders,
-    /// The successor's streak, if the last transfer that this member started was automatic.
-    pub(crate) transfer_streak: Option<u8>,
+    /// The successor's streak in the last transfer that this member started.
+    pub(crate) transfer_streak: u8,
+    /// The target of the transfer in progress, if an operator requested it.
+    pub(crate) chosen: Option<u64>,
     /// See [`crate::Published::successors`].
     pub(crate) successors: Arc<Vec<u64>>,
     /// The duties that another voter would perform in this leader's place, as of the last tick.

@@ -536,7 +536,7 @@ impl Node {
         effects.wal.extend(self.writes.write(&mut ready, self.now_ms).filter(|_| self.mode == Mode::Running));
         for mut message in ready.messages {
             if message.r#type() == MessageType::MsgTimeoutNow {
-                message.context = self.as_leader.transfer_streak.into_iter().collect();
+                message.context = self.transfer_mark(message.to).into_iter().collect();
             }
             if message.r#type() == MessageType::MsgSnap {
                 self.send_snapshot(message, effects);

@@ -121,11 +121,18 @@ fn reason(leader: &Candidate, other: &Candidate, is_pinned: bool, rules: Rules) 
 pub(crate) struct Pin {
     /// The voters that the leader has reached since it was chosen.
     pub(crate) reached: BTreeSet<u64>,
+    /// The previous leader, if it answers no pings, as with etcd. Only its Raft messages show that it still runs.
+    pub(crate) unpinged_predecessor: Option<u64>,
     /// How much slower it then was than each of the others.
     handicaps_ms: BTreeMap<u64, u64>,
 }
 
 impl Pin {
+    /// Returns whether the pin ends when `member` exits.
+    pub(crate) fn depends_on(&self, member: u64) -> bool {
+        self.reached.contains(&member) || self.unpinged_predecessor == Some(member)
+    }
+
     /// Returns whether the pin still applies. `latest_ms` is the leader's commit latency by its latest samples, because
     /// the usual measurement may not yet show a change that preceded the choice.
     pub(crate) fn holds(
@@ -135,7 +142,8 @@ impl Pin {
         latest_ms: Option<u64>,
         others: &[Candidate],
     ) -> bool {
-        let has_lost_link = !self.reached.is_subset(&reached);
+        let has_lost_link = !self.reached.is_subset(&reached)
+            || self.unpinged_predecessor.is_some_and(|member| others.iter().all(|other| other.member != member));
         self.reached = reached;
         !has_lost_link
             && others.iter().all(|other| {

@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use cetera_log as log;
-use cetera_node::event::{Event, Rejection, Reply};
+use cetera_node::event::Event;
 use cetera_node::published::Published;
 
 use crate::node_thread::NodeHandle;
 
 /// After this the member stops anyway, and the others hold an election.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_000);
+const TRANSFER_POLL: Duration = Duration::from_millis(1);
 /// Lets the client that requested the removal get its response (etcd's `stopWithDelay`). It leaves time for
 /// polling and shutdown within the second after which scripts expect the process to be gone.
 const REMOVED_DELAY: Duration = Duration::from_millis(400);
@@ -42,21 +43,15 @@ pub(crate) fn transfer_leadership(node: &NodeHandle, connected_since_ms: impl Fn
                 "current-leader-member-id" = log::Hex(published.leader),
                 "transferee-member-id" = log::Hex(to),
             );
-            let transfer = |to| node.request(|ticket| Event::Transfer { ticket: Some(ticket), to }, TRANSFER_TIMEOUT);
-            let reply = match transfer(to) {
-                // The target is fenced, so let the node choose another.
-                Some(Reply::Rejected(Rejection::BadLeaderTransferee)) => transfer(0),
-                reply => reply,
-            };
-            match reply {
-                Some(Reply::Transferred(leader)) => log::info!(
+            match hand_over(node, to, TRANSFER_TIMEOUT) {
+                Some(leader) => log::info!(
                     "leadership transfer finished",
                     "local-member-id" = local,
                     "old-leader-member-id" = log::Hex(published.leader),
                     "new-leader-member-id" = log::Hex(leader),
                     "took" = started.elapsed(),
                 ),
-                _ => log::warning!(
+                None => log::warning!(
                     "leadership transfer failed",
                     "local-member-id" = local,
                     "error" = "etcdserver: request timed out, leader transfer took too long"
@@ -64,6 +59,20 @@ pub(crate) fn transfer_leadership(node: &NodeHandle, connected_since_ms: impl Fn
             }
         }
     }
+}
+
+/// Transfers leadership without suspending leader placement, and returns the new leader.
+pub(crate) fn hand_over(node: &NodeHandle, to: u64, timeout: Duration) -> Option<u64> {
+    let (own, deadline) = (node.published().member_id, Instant::now() + timeout);
+    node.send(Event::Transfer { ticket: None, to });
+    while Instant::now() < deadline && !node.has_ended() {
+        let leader = node.published().leader;
+        if leader != 0 && leader != own {
+            return Some(leader);
+        }
+        std::thread::sleep(TRANSFER_POLL);
+    }
+    None
 }
 
 #[derive(Debug, Eq, PartialEq)]

@@ -22,7 +22,7 @@ impl Node {
     pub(super) fn peer_gone(&mut self, member: u64) {
         self.contacts.disconnected(member);
         self.links.disconnected(member);
-        self.as_leader.placement.pin.take_if(|pin| pin.reached.contains(&member));
+        self.as_leader.placement.pin.take_if(|pin| pin.depends_on(member));
         self.group.report_unreachable(member);
         if self.mode == Mode::Running
             && member == self.group.leader()

@@ -2,7 +2,8 @@
 //!
 //! A leader names its successor, and never merely steps down: when all members are impaired, an election only adds an
 //! outage. It marks the `MsgTimeoutNow` of an automatic transfer with one byte, the successor's streak. An unmarked
-//! transfer is an operator's choice.
+//! transfer is an operator's choice. etcd and older releases also leave the transfer before a shutdown unmarked, so a
+//! choice ends when the previous leader stops.
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use crate::topology::{Duties, Topology, quorum_latency};
 impl Node {
     /// Transfers leadership if another voter should lead. Called on every tick.
     pub(super) fn place_leader(&mut self, effects: &mut Effects) {
+        self.as_leader.chosen.take_if(|to| self.group.transferring_to() != Some(*to));
         if !self.leads() || self.group.is_sole_voter() {
             self.as_leader.drops = Duties::default();
             return self.name_successors(&[]);
@@ -67,9 +69,14 @@ impl Node {
 
     fn note_handover(&mut self, to: u64, reason: Reason, effects: &mut Effects) {
         let streak = self.as_leader.placement.attempt(self.now_ms);
-        self.as_leader.transfer_streak = Some(streak);
+        (self.as_leader.transfer_streak, self.as_leader.chosen) = (streak, None);
         self.as_leader.predecessors.handed_over(streak, self.now_ms);
         (effects.tally.handover, effects.tally.handover_reason) = (Some(to), Some(reason));
+    }
+
+    /// Returns the mark of a `MsgTimeoutNow` for the member `to`.
+    pub(super) fn transfer_mark(&self, to: u64) -> Option<u8> {
+        (self.as_leader.chosen != Some(to)).then_some(self.as_leader.transfer_streak)
     }
 
     /// Begins the term for which this member campaigns at the leader's `request`.
@@ -77,9 +84,12 @@ impl Node {
         let streak = request.context.first().copied();
         self.as_leader.placement = Placement::new(self.group.term(), streak.unwrap_or(0), self.now_ms);
         if streak.is_none() {
-            // A leader that shuts down hands over in the same way. The pin then ends with the link to it.
             let mut pin = Pin::default();
-            pin.reached.extend(Some(request.from).filter(|from| self.links.to(*from).state() != link::State::Unknown));
+            if self.links.to(request.from).state() == link::State::Unknown {
+                pin.unpinged_predecessor = Some(request.from);
+            } else {
+                pin.reached.insert(request.from);
+            }
             self.as_leader.placement.pin = Some(pin);
         }
     }

@@ -9,9 +9,12 @@ use crate::replies::reject_all;
 
 impl Node {
     pub(super) fn begin_transfer(&mut self, ticket: Option<Ticket>, to: u64, effects: &mut Effects) {
-        let result = self.try_transfer(to);
-        if result.is_ok() {
-            self.as_leader.transfer_streak = ticket.is_none().then_some(0);
+        let result = match self.try_transfer(to) {
+            Err(Rejection::BadLeaderTransferee) if ticket.is_none() => self.try_transfer(0),
+            result => result,
+        };
+        if let Ok(to) = result {
+            (self.as_leader.transfer_streak, self.as_leader.chosen) = (0, ticket.is_some().then_some(to));
         }
         match (result, ticket) {
             (Ok(to), Some(ticket)) => {

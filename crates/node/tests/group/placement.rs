@@ -81,6 +81,42 @@ fn a_manual_transfer_overrides_priorities_until_the_leader_loses_a_link() {
 }
 
 #[test]
+fn an_automatic_transfer_does_not_override_priorities() {
+    // Member 9 does not exist.
+    for to in [2, 9] {
+        let mut cluster = with_priorities([9, 0, 0]);
+        cluster.step(0, vec![Event::Transfer { ticket: None, to }]);
+        cluster.tick(2);
+        assert_eq!(cluster.leader(), Some(1));
+        cluster.tick(seconds(12));
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+#[test]
+fn a_transfer_from_etcd_overrides_priorities_only_until_it_stops() {
+    for restarts_at_once in [false, true] {
+        let mut cluster = Cluster::new(3);
+        (cluster.etcd_member, cluster.hosts[2].priority) = (Some(0), 9);
+        cluster.restart();
+        cluster.tick(seconds(25));
+        cluster.transfer(2, Some(0));
+        cluster.tick(2);
+        cluster.transfer(0, Some(1));
+        cluster.tick(seconds(20));
+        assert_eq!(cluster.leader(), Some(1));
+        if restarts_at_once {
+            cluster.kill(0);
+            cluster.start(0);
+        } else {
+            cluster.crash(0);
+        }
+        cluster.tick(seconds(12));
+        assert_eq!(cluster.leader(), Some(2));
+    }
+}
+
+#[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_flapping_link_moves_leadership_less_and_less_often() {
     let mut cluster = with_priorities([9, 0, 0]);
