@@ -84,6 +84,16 @@ impl Supervisor {
         }
     }
 
+    /// Reports that the process starts again, and extends the watchdog's timeout until [`Supervisor::ready`].
+    pub fn restarting(&self) {
+        if let Some(shared) = &self.0 {
+            let mut state = shared.state();
+            (state.is_ready, state.sent_ready) = (false, false);
+            // The watchdog may expire before the next round, which repeats a lost message.
+            let _ = shared.report(&mut state);
+        }
+    }
+
     /// Returns how often to call [`Supervisor::alive`], or `None` if the manager has no watchdog for this process.
     pub fn watchdog_interval(&self) -> Option<Duration> {
         // Two late or lost messages in a row are harmless.
@@ -204,6 +214,10 @@ mod tests {
         receive_until(&manager, "STATUS=Serving client requests\n");
         supervisor.alive();
         receive_until(&manager, "WATCHDOG=1\n");
+        supervisor.restarting();
+        (0..2).for_each(|_| receive_until(&manager, "EXTEND_TIMEOUT_USEC=90000000\n"));
+        supervisor.ready();
+        receive_until(&manager, "READY=1\n");
         supervisor.stopping();
         receive_until(&manager, "STOPPING=1\nSTATUS=Stopping\n");
     }

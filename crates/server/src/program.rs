@@ -1,5 +1,6 @@
 //! Runs the server process: reads the configuration, sets up logging and signals, and runs one member until it stops.
 
+mod ownership;
 pub mod show;
 mod start_line;
 mod terminal;
@@ -133,7 +134,8 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
         return 1;
     }
     config.log_notes(notes);
-    match serve(config) {
+    let directories = [config.data_dir.clone(), config.flags.text("wal-dir").into()];
+    match serve(config).map_err(|error| ownership::explain(error, &directories)) {
         Ok(()) => 0,
         Err(error) => {
             // A hint gets its own field, so that `error` stays identical to etcd's.
@@ -196,6 +198,7 @@ fn serve(mut config: Config) -> Result<(), String> {
             break (member, signal);
         }
         started.store(false, Ordering::Release);
+        supervisor.restarting();
         // Calls in flight cannot complete without a quorum.
         member.stop(Duration::ZERO)?;
         drop(ManuallyDrop::into_inner(member));
