@@ -3,6 +3,7 @@
 mod files;
 mod inputs;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -29,6 +30,9 @@ pub(crate) fn sample_rejections(node: &NodeHandle) {
 
 static OF_POD: Mutex<Vec<Condition>> = Mutex::new(Vec::new());
 
+/// Whether Kubernetes has asked this process to stop.
+pub(crate) static IS_TERMINATING: AtomicBool = AtomicBool::new(false);
+
 /// Sets the conditions that this process has with its Kubernetes release.
 pub(crate) fn set_of_pod(conditions: Vec<Condition>) {
     *OF_POD.lock().unwrap_or_else(PoisonError::into_inner) = conditions;
@@ -39,6 +43,7 @@ pub(crate) fn set_of_pod(conditions: Vec<Condition>) {
 /// The peer and frontend threads call this, so it reads only cached results.
 pub(crate) fn observe(node: &NodeHandle, report: &mut Report) {
     crate::metrics::describe_backup(report);
+    report.is_terminating = IS_TERMINATING.load(Ordering::Relaxed);
     for condition in OF_POD.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         report.add(Finding::own(*condition));
     }

@@ -11,6 +11,7 @@ const OWN: Cause = |reports, condition| reports[1].add(Finding::own(condition));
 pub(super) const CASES: &[(Condition, Cause)] = &[
     // These need the Kubernetes API.
     (Condition::ClusterUnrecorded, OWN),
+    (Condition::StatefulSetUnusable, OWN),
     (Condition::RolloutHeld, OWN),
     (Condition::PasswordDiffers, OWN),
     // These need members that apply one log differently.

@@ -96,6 +96,9 @@ pub struct Report {
     /// The same for `--backup-auto-restore`.
     #[prost(bool, optional, tag = "30")]
     pub has_auto_restore: Option<bool>,
+    /// Whether Kubernetes is terminating its pod. The shell sets this, and older releases omit it.
+    #[prost(bool, tag = "60")]
+    pub is_terminating: bool,
 
     /// The cluster that an empty process asks to join, or 0.
     #[prost(fixed64, tag = "18")]

@@ -402,6 +402,12 @@ conditions! {
         remedy: "Its log names the cause.",
         ..DEGRADING
     },
+    StatefulSetUnusable = "statefulset_unusable" => Row {
+        message: "It is denied access to its Kubernetes release, or the StatefulSet's ordinals do not start at 0, so \
+            it cannot hold a rollout or shrink the cluster.",
+        remedy: "Its log names the cause.",
+        ..DEGRADING
+    },
     RolloutHeld = "rollout_held" => Row {
         message: "It is holding back the rollout of any update to the StatefulSet until every member is up.",
         remedy: "If a member needs an update to recover, see \"Upgrade and roll back\" in the manual's page on \

@@ -14,13 +14,18 @@ use cetera_tls::{Port, Settings, Tls};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use serde_json::Value;
 use tokio::runtime::Runtime;
+use tokio::time::timeout;
 
 use super::plan::StatefulSet;
 use super::variable;
 
 /// The chart mounts the token, the API server's CA and the namespace here.
 const ACCOUNT: &str = "/etc/cetera/kubernetes";
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// The API server ends a request after 60 seconds. Until then, it may be waiting for admission webhooks or in a queue.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(65);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A read on a reused connection is repeated on a new one after this long, because that server may have vanished.
+const REUSED_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before a failed request that a new cluster depends on is repeated.
 pub(super) const RETRY: Duration = Duration::from_secs(2);
 /// Kubernetes stores no larger object.
@@ -38,6 +43,7 @@ pub(super) enum Kind {
 pub(super) struct Error {
     /// The HTTP status, or `None` without a response.
     status: Option<u16>,
+    is_unsupported: bool,
     text: String,
 }
 
@@ -48,6 +54,11 @@ impl Error {
 
     pub(super) fn is_denied(&self) -> bool {
         matches!(self.status, Some(401 | 403))
+    }
+
+    /// Returns whether an operator must correct the release.
+    pub(super) fn needs_operator(&self) -> bool {
+        self.is_denied() || self.is_unsupported
     }
 
     /// Returns whether the object has changed since the version that a patch names.
@@ -64,23 +75,29 @@ impl fmt::Display for Error {
 
 impl From<String> for Error {
     fn from(text: String) -> Error {
-        Error { status: None, text }
+        Error { status: None, is_unsupported: false, text }
     }
 }
 
 pub(super) struct Api {
+    pub(super) timeout: Duration,
     connection: Option<Connection>,
     runtime: Runtime,
 }
 
 impl Api {
-    pub(super) fn new() -> Result<Api, String> {
+    pub(super) fn new(timeout: Duration) -> Result<Api, String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        Ok(Api { connection: None, runtime: runtime.map_err(|error| error.to_string())? })
+        Ok(Api { timeout, connection: None, runtime: runtime.map_err(|error| error.to_string())? })
     }
 
     pub(super) fn stateful_set(&mut self, name: &str) -> Result<StatefulSet, Error> {
-        Ok(StatefulSet::read(&self.get(Kind::StatefulSet, name)?).ok_or(format!("{name} is not a StatefulSet"))?)
+        let object = self.get(Kind::StatefulSet, name)?;
+        if object["spec"]["ordinals"]["start"].as_u64().is_some_and(|start| start > 0) {
+            let text = format!("the StatefulSet {name} has spec.ordinals.start, which is not supported; remove it");
+            return Err(Error { is_unsupported: true, ..text.into() });
+        }
+        Ok(StatefulSet::read(&object).ok_or(format!("{name} is not a StatefulSet"))?)
     }
 
     pub(super) fn get(&mut self, kind: Kind, name: &str) -> Result<Value, Error> {
@@ -111,17 +128,18 @@ impl Api {
                 .header(USER_AGENT, "cetera")
         };
         let kept = self.connection.take();
+        let kept_timeout = if body.is_empty() { REUSED_READ_TIMEOUT } else { TIMEOUT };
         let exchanged = self.runtime.block_on(async {
             let attempts = async {
                 // The server may have closed an idle connection. Every request is safe to repeat.
                 if let Some(kept) = kept
-                    && let Ok(done) = exchange(kept, request(), body.clone()).await
+                    && let Ok(Ok(done)) = timeout(kept_timeout, exchange(kept, request(), body.clone())).await
                 {
                     return Ok(done);
                 }
                 exchange(connect(&url).await?, request(), body).await
             };
-            tokio::time::timeout(TIMEOUT, attempts).await?
+            timeout(self.timeout, attempts).await?
         });
         let (connection, response, body) = exchanged.map_err(|error| format!("{url}: {error}"))?;
         self.connection = Some(connection);
@@ -130,7 +148,7 @@ impl Api {
             return Ok(object);
         }
         let (status, message) = (response.status, object["message"].as_str().unwrap_or("unexpected response"));
-        Err(Error { status: Some(status), text: format!("{method} {resource}/{name}: status {status}: {message}") })
+        Err(Error { status: Some(status), ..format!("{method} {resource}/{name}: status {status}: {message}").into() })
     }
 }
 
@@ -148,7 +166,7 @@ async fn connect(url: &Url) -> io::Result<Connection> {
     let settings = Settings { port: Port::Proxy, ca: file("ca.crt").display().to_string(), ..Settings::default() };
     let tls = Tls::load(settings, std::sync::Arc::new(|_| {})).map_err(io::Error::other)?;
     let addresses: Vec<_> = (url.host.as_str(), url.port).to_socket_addrs()?.collect();
-    let socket = Socket::connect(url, &addresses, TIMEOUT).await?;
+    let socket = Socket::connect(url, &addresses, CONNECT_TIMEOUT).await?;
     Connection::new(Either::Right(Box::new(tls.connect(url.tls_host(), socket).await?.into()))).await
 }
 

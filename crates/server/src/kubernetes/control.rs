@@ -17,9 +17,9 @@ use super::plan::{self, StatefulSet, Step};
 use super::trust::{self, Trust};
 use super::{Pod, report};
 use crate::bootstrap::PasswordWatch;
-use crate::conditions;
 use crate::proposer::Proposer;
 use crate::requests::audit::Line;
+use crate::{conditions, shutdown};
 
 /// The key of the ConfigMap that records the number of voting members.
 pub(super) const VOTERS: &str = "CETERA_VOTERS";
@@ -83,6 +83,7 @@ impl Control {
 
     pub(super) fn run(mut self) -> ! {
         let (mut slow_at, mut warn_at, mut has_other_password) = (Instant::now(), Instant::now(), false);
+        let mut needs_operator = false;
         loop {
             let (member, mut result) = (self.pod.member(), Ok(()));
             let leader = member.as_ref().map_or(0, |member| member.node.published().leader);
@@ -96,15 +97,19 @@ impl Control {
                 None => self.down.0.clear(),
             }
             if Instant::now() >= slow_at {
-                slow_at = Instant::now() + SLOW_INTERVAL;
                 result = result.and(self.read_config_map()).and(self.tend_leaderless());
+                slow_at = Instant::now() + SLOW_INTERVAL;
+                needs_operator = result.as_ref().is_err_and(Error::needs_operator);
                 if let Some(member) = member.filter(|_| leader != 0) {
                     has_other_password = self.password.check(&self.config, &member);
                 }
             }
-            conditions::set_of_pod(
-                self.problem.into_iter().chain(has_other_password.then_some(Condition::PasswordDiffers)).collect(),
-            );
+            let found = [
+                self.problem,
+                needs_operator.then_some(Condition::StatefulSetUnusable),
+                has_other_password.then_some(Condition::PasswordDiffers),
+            ];
+            conditions::set_of_pod(found.into_iter().flatten().collect());
             if let Some(error) = result.err().filter(|error| !error.is_conflict() && Instant::now() >= warn_at) {
                 warn_at = Instant::now() + WARNING_INTERVAL;
                 log::warning!(
@@ -149,12 +154,18 @@ impl Control {
         let pod = Arc::clone(&self.pod);
         while let Some(own) = report(member).filter(|own| own.has_quorum) {
             let recorded = self.record(&own);
-            let set = self.api.stateful_set(&pod.names.set)?;
             let replicas = self.count_replicas(&own);
+            let set = self.api.stateful_set(&pod.names.set)?;
+            // Those requests may have been slow, so the members' health may have changed.
+            let has_same_members =
+                |now: &Report| now.members.iter().map(|it| it.id).eq(own.members.iter().map(|it| it.id));
+            let Some(own) = report(member).filter(|now| now.has_quorum && has_same_members(now)) else {
+                return recorded;
+            };
             let has_progressed = match plan::shrink(&pod.names, &own, set.size, replicas) {
                 Some(Step::HandOver(to)) => {
                     log::info!("transferring leadership, because the StatefulSet no longer has this member's pod");
-                    member.node.request(|ticket| Event::Transfer { ticket: Some(ticket), to }, member.timeout);
+                    shutdown::hand_over(&member.node, to, member.timeout);
                     false
                 }
                 Some(Step::Remove(departing)) => remove(member, departing),

@@ -14,7 +14,7 @@ use cetera_config::Config;
 use cetera_log as log;
 use serde_json::{Value, json};
 
-use super::api::{Api, Error, Kind, RETRY};
+use super::api::{Api, Error, Kind, RETRY, TIMEOUT};
 use super::plan::Names;
 use super::variable;
 
@@ -59,6 +59,7 @@ impl Trust {
                     Err(_) if is_mounted => break,
                     Err(error) => {
                         log::warning!("waiting for the peer certificate", "error" = log::Shown(error));
+                        api.timeout = TIMEOUT;
                         std::thread::sleep(RETRY);
                     }
                     Ok(()) => {}
