@@ -434,6 +434,120 @@ def leaves(values: Object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, An
             yield ".".join((*path, key)), value
 
 
+def settings(schema: Object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, Any]]:
+    """Yields each path in the schema with values of its types, including zero, false and empty ones."""
+    children = dict(schema.get("properties", {}))
+    for pattern, child in schema.get("patternProperties", {}).items():
+        children |= dict.fromkeys(expand(pattern.strip("^$")), child)
+    for key, child in children.items():
+        yield from settings(child, (*path, key))
+    # A constant describes what the chart always does.
+    if children or "const" in schema:
+        return
+    by_type: dict[str, list[Any]] = {
+        "any": [False, "other"],
+        "array": [[], [{"name": "other"} if schema.get("items", {}).get("type") == "object" else "other"]],
+        "boolean": [False, True],
+        "integer": [0, 5],
+        "null": [],
+        "object": [{}, {"other": 0}],
+        "scalars": [{"other": 0}, {"other": False}, {"other": ""}],
+        "string": [""],
+    }
+    texts = ("other", "9Gi", "9m", "s3://other", "2026-03-01T09:30:00Z")
+    by_type["string"].append(next(text for text in texts if re.search(schema.get("pattern", ""), text)))
+    types = schema.get("type", "scalars" if "$ref" in json.dumps(schema) else "any")
+    typed = [value for name in ([types] if isinstance(types, str) else types) for value in by_type[name]]
+    for value in schema.get("enum", typed):
+        yield ".".join(path), value
+
+
+def expand(pattern: str) -> list[str]:
+    """Lists the strings that match a pattern of alternatives."""
+    group = re.search(r"\(([^()]*)\)(\??)", pattern)
+    if not group:
+        return [pattern]
+    options = group[1].split("|") + [""] * len(group[2])
+    return sorted({text for it in options for text in expand(pattern[: group.start()] + it + pattern[group.end() :])})
+
+
+class Values(unittest.TestCase):
+    # The settings that change nothing and cause no warning, by reason.
+    EXCEPTIONS = {
+        "Helm merges a map into the default one, and only null removes a key": [
+            "podSecurityContext={}",
+            "resources={}",
+            "securityContext={}",
+        ],
+        "these belong to all charts of a release": ["global={}", 'global={"other": 0}'],
+        "only the hooks use it, and they need an API server; see conformance/programs/chart": ['hookTimeout="9m"'],
+        "this is the default of a value that values.yaml omits": [
+            "auth.rbac.create=false",
+            "auth.rbac.enabled=false",
+            'auth.rbac.existingSecret=""',
+            'auth.rbac.existingSecretPasswordKey=""',
+            'auth.rbac.rootPassword=""',
+            'autoCompactionMode=""',
+            "extraEnvVars=[]",
+            "pdb.create=true",
+        ],
+    }
+
+    def test_every_value_causes_a_change_a_warning_or_an_error(self) -> None:
+        defaults = dict(leaves(yaml.safe_load((CHART / "values.yaml").read_text())))
+        unchanged, ignored = helm("template", "cetera"), []
+        self.assertNotIn("WARNING", unchanged)
+        for path, value in settings(json.loads((CHART / "values.schema.json").read_text())):
+            setting = f"{path}={json.dumps(value)}"
+            if json.dumps(value) == json.dumps(defaults.get(path)):
+                continue
+            try:
+                # The manifest includes the warnings.
+                if helm("template", "cetera", f"--set-json={setting}") == unchanged:
+                    ignored.append(setting)
+            except HelmError as error:
+                self.assertRegex(str(error), "execution error at|specifications of the schema", setting)
+        self.assertCountEqual(ignored, [setting for group in self.EXCEPTIONS.values() for setting in group])
+
+    def test_zero_and_false_are_applied(self) -> None:
+        values = "autoCompactionRetention=0,image.tag=0,auth.rbac.rootPassword=0,podLabels.a=false,commonLabels.a=b"
+        objects = render(f"--set={values}")
+        (pod,) = pods(objects)
+        self.assertEqual(variables(pod)["ETCD_AUTO_COMPACTION_RETENTION"], "0")
+        self.assertEqual(pod["spec"]["containers"][0]["image"], "cetera:0")
+        self.assertEqual(pod["metadata"]["labels"]["a"], "false")
+        self.assertEqual(find(objects, "Secret")["data"], {"etcd-root-password": "MA=="})
+        self.assertNotIn("WARNING", json.dumps(objects + render(values=EVERYTHING)))
+
+    def test_an_overridden_value_is_named(self) -> None:
+        for setting in (
+            "replicaCount=5,replicas=1",
+            "auth.peer.secureTransport=false",
+            "auth.rbac.rootPassword=a,auth.rbac.create=false",
+            "autoCompactionRetention=0,extraEnvVars[0].name=ETCD_AUTO_COMPACTION_RETENTION",
+            "global.storageClass=a",
+        ):
+            annotations = find(render(f"--set={setting}"), "ConfigMap", "cetera-members")["metadata"]["annotations"]
+            self.assertIn(f"WARNING: {setting.partition('=')[0]} has no effect", annotations["cetera/warnings"])
+
+    def test_the_platform_can_assign_the_user(self) -> None:
+        adapt = "--set=global.compatibility.openshift.adaptSecurityContext="
+        for *flags, count in (
+            ["--set=podSecurityContext.enabled=false", "0"],
+            [adapt + "force", "0"],
+            [adapt + "auto", "--api-versions=security.openshift.io/v1", "0"],
+            [adapt + "auto", "3"],
+        ):
+            context = pods(render(*flags))[0]["spec"]["securityContext"]
+            self.assertEqual(len(context.keys() & {"runAsUser", "runAsGroup", "fsGroup"}), int(count), flags)
+
+    def test_the_old_pods_keep_the_charts_account(self) -> None:
+        objects = render("--set=serviceAccountName=other")
+        subjects = find(objects, "RoleBinding", "cetera-member")["subjects"]
+        self.assertEqual([subject["name"] for subject in subjects], ["other", "cetera-member"])
+        self.assertTrue(find(objects, "ServiceAccount", "cetera-member"))
+
+
 class Released(unittest.TestCase):
     """Checks that the chart values of the last release keep working."""
 

@@ -130,6 +130,7 @@ resources:
     memory: 128Mi
 
 # These defaults meet the restricted Pod Security profile. If the platform assigns IDs, set the three IDs to null.
+# If the volumes have data and ignore fsGroup, as hostPath and NFS do, runAsUser must be the owner of that data.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000
@@ -150,6 +151,7 @@ topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# The hooks' pods get these two as well, except for entries that request a sidecar.
 podAnnotations: {}
 podLabels: {}
 extraEnv: []

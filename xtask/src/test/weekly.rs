@@ -46,9 +46,10 @@ pub(super) const TIER: Tier = Tier {
             with_packages(&["git"], || shell::run(script("tests/outside").args(["--latest", "--run"])))
         }),
         Step::new("kubernetes", Alone, || with_packages(&["curl", "openssl"], kubernetes)),
+        Step::new("chart", Alone, || with_packages(&["curl", "ip:iproute2", "jq", "openssl", "python3"], chart)),
         Step::new("apiserver", Alone, || shell::run(conformance("apiserver/run").arg(shell::server()?))),
         Step::new("console-schema", Alone, || with_packages(&["curl"], console_schema)),
-        Step::new("site", Alone, || with_packages(&["chromium", "node:nodejs", "npm"], console::site)),
+        Step::new("site", Alone, || with_packages(&["chromium"], console::site)),
         Step::new("package", Alone, || {
             with_packages(&["debootstrap"], || as_root("tests/bare-root", &shell::server()?))
         }),
@@ -99,6 +100,13 @@ fn kubernetes() -> Result {
         .and(with(("THROUGH_REPLICA", "1")))
         .and(with(("ETCD_COMPRESSION", "on")))
         .and(test("programs/kubernetes-swap", &[&server, &etcd]))
+}
+
+/// Runs the chart against an API server, beside other actors.
+fn chart() -> Result {
+    let (kubernetes, helm) = (shell::locate("conda", &crate::KUBERNETES)?, shell::locate("helm", &[])?);
+    let path = format!("{kubernetes}:{helm}:{}", std::env::var("PATH").unwrap_or_default());
+    shell::run(conformance("programs/chart").arg(shell::server()?).env("PATH", path))
 }
 
 /// Runs the Grafana dashboard's queries and the chart's alert rules in Prometheus.

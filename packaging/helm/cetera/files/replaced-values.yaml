@@ -1,4 +1,4 @@
-# Values of Bitnami's etcd chart that are errors unless they are empty or disabled, and their replacements.
+# Values of Bitnami's etcd chart and their replacements. Each is an error, or a warning if it is empty or disabled.
 args: config
 command: config
 configuration: config
@@ -12,7 +12,7 @@ resourcesPreset: resources
 podAffinityPreset: affinity
 podAntiAffinityPreset: affinity
 nodeAffinityPreset.type: affinity
-volumePermissions: podSecurityContext.fsGroup
+volumePermissions: podSecurityContext.fsGroup or podSecurityContext.runAsUser
 startFromSnapshot: restore.snapshot
 disasterRecovery: backup.url
 serviceAccount.name: serviceAccountName

@@ -73,7 +73,7 @@ whether the pod is a read replica.
 {{- end }}
 {{- /* These values of Bitnami's chart take precedence over config, which has a default. */}}
 {{- range $flag, $key := dict "auto-compaction-mode" "autoCompactionMode" "auto-compaction-retention" "autoCompactionRetention" }}
-  {{- with get $.Values $key }}{{ $_ := set $flags $flag (include "cetera.literal" .) }}{{ end }}
+  {{- with get $.Values $key | include "cetera.literal" }}{{ $_ := set $flags $flag . }}{{ end }}
 {{- end }}
 {{- range $.Values.extraEnvVars }}
   {{- $flag := trimPrefix "ETCD_" .name | lower | replace "_" "-" }}

@@ -32,14 +32,23 @@ cluster must not depend on this.
   {{- $sets := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
   {{- $set := dict }}
   {{- $others := list }}
+  {{- $specs := list }}
   {{- range $sets.items }}
     {{- $selector := .spec.selector.matchLabels | default dict }}
+    {{- $isInRelease := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
+    {{- if has .metadata.name (list $name (print $name "-replica")) }}
+      {{- $specs = append $specs .spec.template.spec }}
+      {{- $prefix := .metadata.name }}
+      {{- range until (max .spec.replicas (dig "status" "replicas" 0 .) | int) }}
+        {{- $specs = append $specs (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $prefix .) | dig "spec" dict) }}
+      {{- end }}
+    {{- end }}
     {{- if eq .metadata.name $name }}
       {{- $set = . }}
-    {{- else if eq (get $selector "app.kubernetes.io/instance") $.Release.Name }}
+    {{- else if or $isInRelease (eq (get $selector "app.kubernetes.io/instance") $.Release.Name) }}
       {{- $alias := dig "metadata" "annotations" "cetera/chart" "" . }}
       {{- $chart := dig "metadata" "labels" "helm.sh/chart" "" . }}
-      {{- $others = append $others (dict "name" .metadata.name "selector" $selector "alias" $alias "chart" $chart) }}
+      {{- $others = append $others (dict "name" .metadata.name "selector" $selector "alias" $alias "chart" $chart "isInRelease" $isInRelease) }}
     {{- end }}
   {{- end }}
   {{- $data := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") | dig "data" dict }}
@@ -61,7 +70,28 @@ cluster must not depend on this.
   {{- range dig "spec" "template" "spec" "volumes" list $set }}
     {{- if eq .name "peer" }}{{ $_ := set $live "peerSecret" (.secret).secretName }}{{ end }}
   {{- end }}
+  {{- $_ := set $live "podSecurityContext" (dig "spec" "template" "spec" "securityContext" dict $set) }}
+  {{- $_ := set $live "isForeign" (not (empty $set)) }}
+  {{- range dig "spec" "template" "spec" "containers" list $set }}
+    {{- if eq .name "cetera" }}{{ $_ := set (set $live "isForeign" false) "securityContext" .securityContext }}{{ end }}
+  {{- end }}
+  {{- /* These are the accounts and Secrets that the pods need until a rollout has replaced them. */}}
+  {{- $_ := set (set $live "accounts" list) "secrets" list }}
+  {{- range $spec := append $specs (dig "spec" dict $pod) }}
+    {{- range .volumes }}
+      {{- if eq .name "cetera-account" }}{{ $_ := append $live.accounts $spec.serviceAccountName | uniq | set $live "accounts" }}{{ end }}
+      {{- with .secret }}{{ $_ := append $live.secrets .secretName | uniq | set $live "secrets" }}{{ end }}
+    {{- end }}
+  {{- end }}
   {{- $_ := set . "ceteraLive" $live }}
 {{- end }}
 {{- toYaml .ceteraLive }}
+{{- end }}
+
+{{/* Returns a true value if this chart created an object in this release. Takes the context and the object. */}}
+{{- define "cetera.owns" -}}
+{{- $ := first . }}
+{{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" (last .) }}
+{{- $chart := dig "metadata" "labels" "helm.sh/chart" "" (last .) }}
+{{- if and (eq $release $.Release.Name) (regexMatch (printf "^%s-[0-9]" $.Chart.Name) $chart) }}true{{ end }}
 {{- end }}

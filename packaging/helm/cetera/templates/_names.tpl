@@ -87,7 +87,7 @@ http{{ if .Values.tls.peer.enabled }}s{{ end }}
 {{- $rbac := .Values.auth.rbac | default dict }}
 {{- if .Values.auth.existingSecret }}
   {{- dict "secret" .Values.auth.existingSecret "key" .Values.auth.passwordKey | toYaml }}
-{{- else if and (or $rbac.existingSecret $rbac.rootPassword) (dig "create" true $rbac) }}
+{{- else if and (or $rbac.existingSecret (get $rbac "rootPassword" | include "cetera.text")) (dig "create" true $rbac) }}
   {{- $key := and $rbac.existingSecret $rbac.existingSecretPasswordKey | default "etcd-root-password" }}
   {{- $secret := $rbac.existingSecret | default (include "cetera.fullname" .) }}
   {{- dict "secret" $secret "key" $key "isRendered" (not $rbac.existingSecret) | toYaml }}
@@ -141,11 +141,11 @@ more labels and annotations. */}}
 {{- $more := concat (rest (rest .)) (list dict dict) }}
 {{- $chart := print $.Chart.Name "-" $.Chart.Version | replace "+" "_" }}
 {{- $labels := dict "app.kubernetes.io/managed-by" $.Release.Service "helm.sh/chart" $chart }}
-{{- $labels = merge dict (first $more) (include "cetera.releaseLabels" $ | fromYaml) $labels -}}
+{{- $labels = list (first $more) (include "cetera.releaseLabels" $ | fromYaml) $labels $.Values.commonLabels -}}
 name: {{ print (include "cetera.fullname" $) (index . 1) | quote }}
 namespace: {{ $.Release.Namespace | quote }}
-labels: {{- merge $labels ($.Values.commonLabels | default dict) | include "cetera.textMap" | nindent 2 }}
-{{- with merge dict (index $more 1) ($.Values.commonAnnotations | default dict) }}
+labels: {{- include "cetera.textMap" $labels | nindent 2 }}
+{{- with list (index $more 1) $.Values.commonAnnotations | compact }}
 annotations: {{- include "cetera.textMap" . | nindent 2 }}
 {{- end }}
 {{- end }}
@@ -155,9 +155,14 @@ annotations: {{- include "cetera.textMap" . | nindent 2 }}
 {{ kindIs "string" . | ternary . (toJson .) }}
 {{- end }}
 
-{{/* Formats a map of labels or annotations, whose values must be strings. */}}
+{{/*
+Combines a list of maps into labels or annotations, whose values must be strings. The first map with a key wins, even
+with a value that `merge` would take for unset.
+*/}}
 {{- define "cetera.textMap" -}}
 {{- $map := dict }}
-{{- range $key, $value := . }}{{ $_ := set $map $key (include "cetera.text" $value) }}{{ end }}
+{{- range reverse . }}
+  {{- range $key, $value := . }}{{ $_ := set $map $key (include "cetera.text" $value) }}{{ end }}
+{{- end }}
 {{- toYaml $map }}
 {{- end }}

@@ -3,14 +3,15 @@
 automountServiceAccountToken: false
 {{- /* A Service named etcd would otherwise add ETCD_* variables. */}}
 enableServiceLinks: false
-securityContext: {{- omit (.Values.podSecurityContext | default dict) "enabled" | toYaml | nindent 2 }}
+securityContext: {{- include "cetera.securityContext" (list . "podSecurityContext") | nindent 2 }}
 {{- with .Values.nodeSelector }}
-nodeSelector: {{- include "cetera.textMap" . | nindent 2 }}
+nodeSelector: {{- include "cetera.textMap" (list .) | nindent 2 }}
 {{- end }}
 {{- $pullSecrets := list }}
 {{- range concat (.Values.imagePullSecrets | default list) ((.Values.global).imagePullSecrets | default list) }}
   {{- $pullSecrets = append $pullSecrets (kindIs "string" . | ternary (dict "name" .) .) }}
 {{- end }}
+{{- if not $pullSecrets }}{{ $pullSecrets = include "cetera.inheritedPullSecrets" . | fromJsonArray }}{{ end }}
 {{- range $field, $value := set (pick .Values "priorityClassName" "tolerations") "imagePullSecrets" (uniq $pullSecrets) }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
@@ -18,19 +19,69 @@ nodeSelector: {{- include "cetera.textMap" . | nindent 2 }}
 {{- end }}
 {{- end }}
 
+{{/*
+Returns the default account's pull secrets as a JSON array, because the pods of earlier charts used that account. They
+cannot go into the chart's account: OpenShift adds NAME-dockercfg to every account, and then owns the whole list.
+*/}}
+{{- define "cetera.inheritedPullSecrets" -}}
+{{- $secrets := list }}
+{{- $account := print (include "cetera.fullname" .) "-member" }}
+{{- if eq $account (include "cetera.serviceAccount" .) }}
+  {{- $defaults := (lookup "v1" "ServiceAccount" .Release.Namespace "default").imagePullSecrets }}
+  {{- range $defaults }}
+    {{- if not (contains "-dockercfg" (.name | default "")) }}{{ $secrets = $defaults }}{{ end }}
+  {{- end }}
+  {{- /* A pod that has a list does not get its account's. */}}
+  {{- range and $secrets (lookup "v1" "ServiceAccount" .Release.Namespace $account).imagePullSecrets }}
+    {{- if not (contains "-dockercfg" (.name | default "")) }}{{ $secrets = append $secrets . }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- toJson $secrets }}
+{{- end }}
+
+{{/*
+Returns a security context after applying Bitnami's switches, in YAML. Takes the context and the value's name. The
+switches do not take a running cluster's user away, because another user might be unable to open the volumes.
+*/}}
+{{- define "cetera.securityContext" -}}
+{{- $ := first . }}
+{{- $given := get $.Values (last .) | default dict }}
+{{- $context := omit $given "enabled" }}
+{{- if not (include "cetera.keepsUser" .) }}
+  {{- if not (dig "enabled" true $given) }}
+    {{- $context = dict }}
+  {{- else if include "cetera.adaptsToOpenShift" $ }}
+    {{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}
+  {{- end }}
+{{- end }}
+{{- toYaml $context }}
+{{- end }}
+
+{{- define "cetera.keepsUser" -}}
+{{- $live := include "cetera.live" (first .) | fromYaml }}
+{{- $hadUser := hasKey (get $live (last .) | default dict) "runAsUser" }}
+{{- $hasUser := (get (first .).Values (last .) | default dict).runAsUser | kindIs "invalid" | not }}
+{{- if and $live.bootstrapped $live.persistent $hadUser $hasUser }}true{{ end }}
+{{- end }}
+
+{{- define "cetera.adaptsToOpenShift" -}}
+{{- $mode := include "cetera.value" (list . "global.compatibility.openshift.adaptSecurityContext") | fromJsonArray | join "" }}
+{{- if or (eq $mode "force") (and (eq $mode "auto") (.Capabilities.APIVersions.Has "security.openshift.io/v1")) }}true{{ end }}
+{{- end }}
+
 {{/* Returns the image. global.imageRegistry replaces the registry in image.repository, and image.registry does not. */}}
 {{- define "cetera.image" -}}
 {{- $host := regexFind "^(localhost|[^/]*[.:][^/]*)/" .Values.image.repository }}
 {{- $registry := (.Values.global).imageRegistry | default $host | default .Values.image.registry }}
 {{- with $registry }}{{ trimSuffix "/" . }}/{{ end }}
-{{- trimPrefix $host .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion | include "cetera.text" }}
+{{- trimPrefix $host .Values.image.repository }}:{{ get .Values.image "tag" | include "cetera.text" | default .Chart.AppVersion }}
 {{- end }}
 
 {{/* Returns the container fields that members and hooks share. */}}
 {{- define "cetera.container" -}}
 image: {{ include "cetera.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
+securityContext: {{- include "cetera.securityContext" (list . "securityContext") | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 
@@ -90,14 +141,30 @@ app.kubernetes.io/name: cetera-command
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{/*
+Returns the `labels` and `annotations` of such a pod, in YAML. It gets those of the members, which may opt out of a mesh,
+except for requests to inject a sidecar, with which it would never complete.
+*/}}
+{{- define "cetera.commandMetadata" -}}
+{{- $kept := dict "podLabels" dict "podAnnotations" dict }}
+{{- range $name, $map := $kept }}
+  {{- range $key, $value := get $.Values $name | default dict }}
+    {{- if not (printf "%s=%v" $key $value | regexMatch "(?i)inject[^=]*=(true|yes|on|enabled|ingress)$|^istio.io/rev=|^dapr.io/") }}
+      {{- $_ := set $map $key $value }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- $labels := list (include "cetera.commandLabels" . | fromYaml) $kept.podLabels .Values.commonLabels -}}
+labels: {{- include "cetera.textMap" $labels | nindent 2 }}
+annotations: {{- include "cetera.textMap" (list $kept.podAnnotations) | nindent 2 }}
+{{- end }}
+
 {{/* Returns the spec of a Job for cetera.commandPod. The commands retry by themselves. */}}
 {{- define "cetera.commandJob" -}}
 backoffLimit: 0
 ttlSecondsAfterFinished: 86400
 template:
-  metadata:
-    {{- $labels := merge (include "cetera.commandLabels" (first .) | fromYaml) ((first .).Values.commonLabels | default dict) }}
-    labels: {{- include "cetera.textMap" $labels | nindent 6 }}
+  metadata: {{- include "cetera.commandMetadata" (first .) | nindent 4 }}
   spec: {{- include "cetera.commandPod" . | nindent 4 }}
 {{- end }}
 

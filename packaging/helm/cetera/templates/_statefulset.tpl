@@ -24,11 +24,10 @@ spec:
     matchLabels: {{- $selector | nindent 6 }}
   template:
     metadata:
-      {{- $labels := merge (fromYaml $selector) (include "cetera.clusterLabel" $ | fromYaml) }}
-      {{- $labels = merge $labels ($.Values.podLabels | default dict) ($.Values.commonLabels | default dict) }}
+      {{- $labels := list (fromYaml $selector) (include "cetera.clusterLabel" $ | fromYaml) $.Values.podLabels $.Values.commonLabels }}
       labels: {{- include "cetera.textMap" $labels | nindent 8 }}
       {{- with $.Values.podAnnotations }}
-      annotations: {{- include "cetera.textMap" . | nindent 8 }}
+      annotations: {{- include "cetera.textMap" (list .) | nindent 8 }}
       {{- end }}
     spec:
       {{- include "cetera.pod" $ | nindent 6 }}

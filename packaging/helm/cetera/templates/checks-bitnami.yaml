@@ -1,9 +1,6 @@
 {{- /* Rejects those values of Bitnami's etcd chart, and of its parent charts, that would otherwise be ignored. */}}
 {{- range $path, $replacement := .Files.Get "files/replaced-values.yaml" | fromYaml }}
-  {{- $value := $.Values | toJson | fromJson }}
-  {{- range splitList "." $path }}
-    {{- $value = get (kindIs "map" $value | ternary $value dict) . }}
-  {{- end }}
+  {{- $value := include "cetera.value" (list $ $path) | fromJsonArray | first }}
   {{- if and $value (dig "enabled" true (kindIs "map" $value | ternary $value dict)) }}
     {{- fail (printf "%s is not supported; use %s instead" $path $replacement) }}
   {{- end }}

@@ -64,12 +64,25 @@
 {{- if and $live.selector (not (deepEqual $live.selector $selector)) }}
   {{- fail (printf "the StatefulSet %s has another selector, which cannot change. Restore nameOverride or, if another chart created it, follow docs/operations/from-bitnami.md" (include "cetera.fullname" .)) }}
 {{- end }}
+{{- if $live.isForeign }}
+  {{- fail (printf "another chart created the StatefulSet %s; follow docs/operations/from-bitnami.md" (include "cetera.fullname" .)) }}
+{{- end }}
 {{- if and .Release.IsUpgrade (not $live.selector) }}
+  {{- $isSwitch := not $live.initialCluster }}
   {{- range $live.others }}
+    {{- /* A parent chart keeps its other StatefulSets, so only one with this chart's alias as its name counts. */}}
+    {{- $hasSameName := pick .selector "app" "app.kubernetes.io/name" | values | has $.Chart.Name | and (not .alias) (not .chart) }}
     {{- if and (or (eq .alias $.Chart.Name) (regexMatch (printf "^%s-[0-9]" $.Chart.Name) .chart)) (not (hasSuffix "-replica" .name)) }}
       {{- fail (printf "nameOverride and fullnameOverride cannot change, because an empty cluster would replace %s" .name) }}
-    {{- else if and $.Chart.IsRoot (hasPrefix "etcd-" .chart) }}
+    {{- else if or (and $.Chart.IsRoot (hasPrefix "etcd-" .chart)) (and $isSwitch .isInRelease (or $.Chart.IsRoot $hasSameName)) }}
       {{- fail (printf "an empty cluster would replace %s; follow docs/operations/from-bitnami.md" .name) }}
+    {{- end }}
+  {{- end }}
+  {{- if and $isSwitch .Chart.IsRoot }}
+    {{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items }}
+      {{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
+        {{- fail (printf "an empty cluster would replace the Deployment %s; start a new release from a snapshot with restore.snapshot" .metadata.name) }}
+      {{- end }}
     {{- end }}
   {{- end }}
 {{- end }}

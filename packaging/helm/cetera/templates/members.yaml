@@ -4,6 +4,9 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "cetera.metadata" (list . "-members") | nindent 2 }}
+  {{- /* Helm shows no notes for a dependency or under `helm template`. */}}
+  {{- $annotations := dict }}
+  {{- with include "cetera.warnings" . }}{{ $_ := set $annotations "cetera/warnings" (trim .) }}{{ end }}
+  {{- include "cetera.metadata" (list . "-members" dict $annotations) | nindent 2 }}
 data:
   ETCD_INITIAL_CLUSTER: {{ include "cetera.initialCluster" . | default $live.initialCluster | quote }}

@@ -1,18 +1,23 @@
 {{- $name := include "cetera.fullname" . }}
 {{- $formerNames := include "cetera.formerNames" . | fromJsonArray }}
-{{- if not .Values.serviceAccountName }}
+{{- $live := include "cetera.live" . | fromYaml }}
+{{- $hasRole := dig "create" true (.Values.rbac | default dict) }}
+{{- $own := print $name "-member" }}
+{{- /* The old pods guard the rollout that changes their account. Without Helm, assume that they have the chart's. */}}
+{{- $accounts := prepend ($live.connected | ternary $live.accounts (list $own)) (include "cetera.serviceAccount" .) | uniq }}
+{{- $keepsOwn := and $hasRole (ne (first $accounts) $own) }}
+{{- if $live.connected }}
+  {{- $keepsOwn = and (has $own $accounts) (include "cetera.owns" (list . (lookup "v1" "ServiceAccount" .Release.Namespace $own))) }}
+{{- end }}
+{{- if or (not .Values.serviceAccountName) $keepsOwn }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   {{- include "cetera.metadata" (list . "-member") | nindent 2 }}
 automountServiceAccountToken: false
-{{- /* The pods of earlier charts used the default account, and may need its secrets. */}}
-{{- with (lookup "v1" "ServiceAccount" .Release.Namespace "default").imagePullSecrets }}
-imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- end }}
-{{- if dig "create" true (.Values.rbac | default dict) }}
+{{- if $hasRole }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -35,5 +40,7 @@ metadata:
   {{- include "cetera.metadata" (list . "-member") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-member}
 subjects:
-  - {kind: ServiceAccount, name: {{ include "cetera.serviceAccount" . | quote }}, namespace: {{ quote .Release.Namespace }}}
+  {{- range $accounts }}
+  - {kind: ServiceAccount, name: {{ quote . }}, namespace: {{ quote $.Release.Namespace }}}
+  {{- end }}
 {{- end }}

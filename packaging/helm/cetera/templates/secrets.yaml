@@ -1,25 +1,35 @@
-{{- if and .Values.tls.peer.enabled (not .Values.tls.peer.existingSecret) }}
-{{- $existing := lookup "v1" "Secret" .Release.Namespace (include "cetera.peerSecret" .) }}
+{{- $live := include "cetera.live" . | fromYaml }}
+{{- $password := include "cetera.password" . | fromYaml }}
+{{- $generatesPeer := and .Values.tls.peer.enabled (not .Values.tls.peer.existingSecret) }}
+{{- range $suffix, $isWanted := dict "-peer-tls" $generatesPeer "" $password.isRendered }}
+{{- $name := print (include "cetera.fullname" $) $suffix }}
+{{- /* Helm deletes a Secret that is no longer rendered, even if a value now names it or an old pod mounts it. */}}
+{{- $isNamed := toJson $.Values | regexMatch (printf `"(existingSecret|encryptionSecret|secretName)":"%s"` $name) }}
+{{- if or $isWanted $isNamed (has $name $live.secrets) }}
+{{- $existing := lookup "v1" "Secret" $.Release.Namespace $name }}
+{{- if or $isWanted (include "cetera.owns" (list $ $existing)) }}
+{{- /* Argo CD and Flux's kustomizations render without `lookup`. */}}
+{{- $annotations := dict "argocd.argoproj.io/sync-options" "Prune=false" "kustomize.toolkit.fluxcd.io/prune" "disabled" }}
+{{- if and $isNamed (not $isWanted) }}{{ $_ := set $annotations "helm.sh/resource-policy" "keep" }}{{ end }}
 ---
-# The first member to start fills this Secret.
 apiVersion: v1
 kind: Secret
 metadata:
-  {{- include "cetera.metadata" (list . "-peer-tls") | nindent 2 }}
+  {{- include "cetera.metadata" (list $ $suffix dict $annotations) | nindent 2 }}
+{{- if not $suffix }}
+data:
+  {{- if $isWanted }}
+  {{ $password.key }}: {{ include "cetera.text" $.Values.auth.rbac.rootPassword | b64enc | quote }}
+  {{- else }}
+  {{- toYaml $existing.data | nindent 2 }}
+  {{- end }}
 {{- /* Helm would delete the certificate that an earlier chart rendered, which has this type. */}}
-{{- if eq ($existing.type | default "") "kubernetes.io/tls" }}
+{{- else if eq ($existing.type | default "") "kubernetes.io/tls" }}
 type: kubernetes.io/tls
 data: {{- toYaml $existing.data | nindent 2 }}
+{{- else }}
+# The first member to start fills it.
 {{- end }}
 {{- end }}
-{{- with include "cetera.password" . | fromYaml }}
-{{- if .isRendered }}
----
-apiVersion: v1
-kind: Secret
-metadata:
-  {{- include "cetera.metadata" (list $ "") | nindent 2 }}
-data:
-  {{ .key }}: {{ include "cetera.text" $.Values.auth.rbac.rootPassword | b64enc | quote }}
 {{- end }}
 {{- end }}

@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: Pod
 metadata:
-  {{- $labels := include "cetera.commandLabels" . | fromYaml }}
-  {{- include "cetera.metadata" (list . "-test" $labels (dict "helm.sh/hook" "test")) | nindent 2 }}
+  {{- $pod := include "cetera.commandMetadata" . | fromYaml }}
+  {{- include "cetera.metadata" (list . "-test" $pod.labels (set $pod.annotations "helm.sh/hook" "test")) | nindent 2 }}
 spec: {{- include "cetera.commandPod" (list . "status" "--wait" "1m") | nindent 2 }}
 {{- end }}
