@@ -112,6 +112,7 @@ impl State {
             versions: self.versions.clone(),
             auth: self.auth.clone(),
             usage_limits: self.usage_limits.clone(),
+            allowances: self.allowances.clone(),
             epochs: self.epochs.clone(),
             boundaries: self.boundaries.clone(),
             ..*self
