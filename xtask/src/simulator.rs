@@ -8,7 +8,7 @@ const PACKAGE: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "ce
 pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 
 /// The modes of the simulator, and the number of seeds that the gate runs in each.
-const MODES: [(&str, u64); 12] = [
+const MODES: [(&str, u64); 13] = [
     ("--members 1", 32),
     ("--members 3", 32),
     ("--compression --members 3", 16),
@@ -18,6 +18,7 @@ const MODES: [(&str, u64); 12] = [
     ("--limits --backup --members 3", 16),
     ("--auto", 30),
     ("--networks", 30),
+    ("--volumes", 40),
     ("--runbooks --backup", 40),
     ("--runbooks", 100),
     ("--compression --runbooks --backup", 16),

@@ -175,6 +175,20 @@ bugs! {
     RestorableAsGuest = "restorable-as-guest",
     /// A member whose log lags rejects lease renewals, although it can reach the leader.
     LaggingMemberRejectsRenewals = "lagging-member-rejects-renewals",
+
+    // Disk space.
+    /// Reclamation copies records regardless of the free space.
+    ReclamationIgnoresBudget = "reclamation-ignores-budget",
+    /// The leader admits writes if its own disk has room.
+    LeaderChecksOwnDisk = "leader-checks-own-disk",
+    /// A delete is admitted without counting its tombstones.
+    TombstonesNotCounted = "tombstones-not-counted",
+    /// A member exits if a write to its store finds the disk full.
+    FullStoreIsFatal = "full-store-is-fatal",
+    /// A voter that reports no budget counts as full.
+    UnknownBudgetBlocksWrites = "unknown-budget-blocks-writes",
+    /// A read replica without room blocks writes.
+    ReplicaBlocksWrites = "replica-blocks-writes",
 }
 
 impl Bug {

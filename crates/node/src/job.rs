@@ -293,7 +293,7 @@ impl Job {
     pub fn run(self, vfs: &Arc<dyn Vfs>, checkpoints: &Path) -> JobDone {
         match self {
             Self::WriteRecords { log, job } => {
-                let error = job.run().err().filter(|error| !error.is_no_space());
+                let error = job.run().err().filter(|error| !error.is_no_space() || is_injected(Bug::FullStoreIsFatal));
                 JobDone::RecordsWritten { log, error: error.map(|error| error.to_string()) }
             }
             Self::Load(cold, loader) => {

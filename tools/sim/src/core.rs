@@ -192,6 +192,8 @@ pub(crate) struct Core {
     pub(crate) faults_on: bool,
     /// Whether state reports between members are dropped, so that members cannot notice a divergence.
     pub(crate) drops_reports: bool,
+    /// Whether messages lose their sender's space budget, as if it ran an older release.
+    pub(crate) drops_budgets: bool,
     pub(crate) starts: u64,
     /// The number of snapshots that members installed.
     pub(crate) snapshots: u64,
@@ -232,6 +234,7 @@ impl Core {
             sites: vec![0; machines],
             faults_on: true,
             drops_reports: false,
+            drops_budgets: false,
             starts: 0,
             snapshots: 0,
             snapshot_bytes: 0,
@@ -281,7 +284,7 @@ impl Core {
         }
     }
 
-    pub(crate) fn send_peer(&mut self, from: usize, message: PeerMessage) {
+    pub(crate) fn send_peer(&mut self, from: usize, mut message: PeerMessage) {
         let Some(to) = self.machine_of(message.to, from) else { return };
         if message.from != self.ids[from] {
             // The real receiver would close the connection and drop all other messages on it.
@@ -293,6 +296,9 @@ impl Core {
         }
         if self.drops_reports && matches!(message.body, Some(Body::StateReport(_))) {
             return;
+        }
+        if let Some(disk) = message.disk.as_mut().filter(|_| self.drops_budgets) {
+            disk.room = None;
         }
         // Like TCP, never duplicate a proposal, because it would be applied twice.
         let once = raft(&message).is_some_and(|message| message.r#type() == raftpb::MessageType::MsgProp);

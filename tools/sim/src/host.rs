@@ -16,6 +16,7 @@ mod node;
 mod process;
 mod publish;
 mod snapshot;
+mod space;
 mod speed;
 mod turns;
 
@@ -104,8 +105,9 @@ pub(crate) struct Host {
     pub(crate) stop_reason: Option<String>,
     /// The number of active disk faults.
     pub(crate) disk_faults: u32,
-    /// The process may fail, because its disk has had a fault or was full since it started.
+    /// The process may fail, because its disk has had a fault since it started. A full disk is no such fault.
     pub(crate) may_fail: bool,
+    pub(crate) space: space::Space,
     /// The slowdowns of the disk, which outlast restarts.
     slowdowns: Vec<Slowdown>,
     /// The next start loses power after this many disk operations.
@@ -136,6 +138,7 @@ impl Host {
             stop_reason: None,
             disk_faults: 0,
             may_fail: false,
+            space: space::Space::default(),
             slowdowns: Vec::new(),
             crash_next_start: None,
             wiped: false,
@@ -261,6 +264,7 @@ impl Host {
         self.starts += 1;
         self.has_power = true;
         self.may_fail = self.disk_faults > 0;
+        self.space.started();
         core.starts += 1;
         if let Some(ops) = self.crash_next_start.take() {
             self.disk.crash_after(self.disk.ops() + ops);
@@ -476,7 +480,10 @@ impl Host {
             Thread::Apply => self.apply_ends(core),
             Thread::Work => self.work_ends(core),
             Thread::Frontend(frontend) => self.frontend_turn(frontend, core),
-            Thread::FrontendTick(frontend) => self.frontend_tick(frontend, core),
+            Thread::FrontendTick(frontend) => {
+                self.frontend_tick(frontend, core);
+                self.space_tick(core);
+            }
             Thread::Sample => self.sample(core),
             Thread::Archiver(worker) => self.resume_worker(worker, core),
         }

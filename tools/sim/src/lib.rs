@@ -3,8 +3,8 @@
 //!
 //! [`run`] simulates a cluster and its clients under faults, lets it recover and checks the result. [`plan::Plan`]
 //! configures the run, and [`plan::Report`] summarizes it. With [`Plan::runbook`], a run is a random sequence of
-//! operator actions instead, and with [`Plan::networks`], of faults in a wide-area network.
-//! Separately, [`crash`] cuts a single member's power at chosen disk operations, and compares
+//! operator actions instead; with [`Plan::networks`], of faults in a wide-area network; and with [`Plan::volumes`], of
+//! disks that fill up. Separately, [`crash`] cuts a single member's power at chosen disk operations, and compares
 //! the recovered state with a reference that never crashed.
 
 #![forbid(unsafe_code)]
@@ -41,6 +41,7 @@ pub mod shrink;
 mod task;
 mod trace;
 mod transfer;
+mod volumes;
 mod wide_area;
 pub mod workload;
 mod world;

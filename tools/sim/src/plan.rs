@@ -39,6 +39,8 @@ pub struct Plan {
     pub auto: bool,
     /// Whether the members are far apart, and the run checks the placement of the leader under network faults.
     pub networks: bool,
+    /// Whether the volumes are finite and fill up, and the run checks the admission of writes and the recovery.
+    pub volumes: bool,
     /// Whether the members archive to a faulty object store, from which the run finally restores.
     pub backup: bool,
     /// Whether prefixes have limits, and the members tell clients apart.
@@ -72,6 +74,7 @@ impl Plan {
             runbook: false,
             auto: false,
             networks: false,
+            volumes: false,
             backup: false,
             limits: false,
             compression: false,
@@ -94,6 +97,12 @@ impl Plan {
     pub fn networks(seed: u64) -> Self {
         let members = [3, 3, 3, 5][(seed % 4) as usize];
         Self { networks: true, users: false, quota: false, disks: false, ..Self::new(seed, members) }
+    }
+
+    /// The run of a seed with finite volumes. The seed also selects the number of voters, and compression.
+    pub fn volumes(seed: u64) -> Self {
+        let (members, compression) = ([3, 1, 3, 5, 3][(seed % 5) as usize], seed % 4 == 3);
+        Self { volumes: true, compression, users: false, quota: false, disks: false, ..Self::new(seed, members) }
     }
 
     /// Whether writes, leadership and leases are checked during the faults. Logins, quotas and limits cause

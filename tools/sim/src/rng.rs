@@ -19,6 +19,8 @@ pub enum Stream {
     Backup = 6,
     /// The sites and faults of a wide-area run.
     Networks = 7,
+    /// The sizes, writes and incidents of a run with finite volumes.
+    Volumes = 8,
     /// Each client's stream is this number plus its index.
     Clients = 1_000,
 }

@@ -1,15 +1,18 @@
-//! Runs one seed, as random faults, a runbook or a wide-area run.
+//! Runs one seed, as random faults, a runbook, a wide-area run or a run with finite volumes.
 
 use crate::plan::{Plan, Report};
 use crate::run::{catch_panic, finish, inject_bug, run_with};
 use crate::runbook::Runbook;
 use crate::scenario::ScriptError;
-use crate::{client_mix, wide_area};
+use crate::{client_mix, volumes, wide_area};
 
 /// Runs the plan's runbook, or its faults with the default clients.
 pub fn run(plan: &Plan) -> Report {
     if plan.networks {
         return wide_area::run(plan);
+    }
+    if plan.volumes {
+        return volumes::run(plan);
     }
     if !plan.runbook {
         return run_with(plan, &mut client_mix::default_clients);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_proto::ceterapb::{Refusal, Room, peer_message::Body};
 use cetera_proto::raftpb::{self, EntryType, MessageType};
 use cetera_state::{Footprint, request_id};
@@ -217,11 +218,12 @@ impl Node {
             return None;
         }
         let own = self.own_room();
-        if !self.leads() || self.published.is_alone {
+        if !self.leads() || self.published.is_alone || is_injected(Bug::LeaderChecksOwnDisk) {
             return Some(own);
         }
         let left = |voter| match self.space.others.get(&voter) {
             Some(room) => self.space.in_flight.left_of(room),
+            None if is_injected(Bug::UnknownBudgetBlocksWrites) => Admission::unknown(true, &self.space.account.budget),
             None => {
                 Admission::unknown(self.disks.of(voter).is_some_and(|disk| disk.is_full), &self.space.account.budget)
             }
@@ -229,6 +231,10 @@ impl Node {
         let mut running: Vec<_> = self.other_voters().map(left).chain([own]).collect();
         let mut admission = Admission::of_quorum(own, &mut running, self.quorum());
         admission.put = admission.put.min(self.space.account.log_room());
+        if is_injected(Bug::ReplicaBlocksWrites) {
+            admission.put =
+                self.state.conf_state().learners.into_iter().map(|id| left(id).put).fold(admission.put, u64::min);
+        }
         Some(admission)
     }
 

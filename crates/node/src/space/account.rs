@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_proto::ceterapb::Room;
 use cetera_storage::revlog::{Allowance, Usage};
 
@@ -201,6 +202,7 @@ impl Account {
     pub(crate) fn allowance(&self, retired_bytes: u64) -> Allowance {
         let above_reserve = self.free().saturating_sub(self.budget.reserve());
         let copy_bytes = match retired_bytes {
+            _ if is_injected(Bug::ReclamationIgnoresBudget) => UNLIMITED,
             0 => self.budget.for_copy(self.free()),
             retired => above_reserve.saturating_sub(retired),
         };

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_proto::ceterapb::Room;
 use cetera_state::Footprint;
 
@@ -97,7 +98,7 @@ impl Admission {
         let fits = if write.growth > 0 {
             self.put > 0 && write.bytes() <= self.entry.min(self.put + budget.wal_segment)
         } else {
-            write.tombstones <= self.delete || {
+            write.tombstones <= self.delete || is_injected(Bug::TombstonesNotCounted) || {
                 let percent = (75 * write.deleted.saturating_sub(write.tombstones) / store_bytes.max(1)).min(75);
                 write.tombstones - self.delete <= self.entry.saturating_sub(self.delete) / 100 * percent
             }

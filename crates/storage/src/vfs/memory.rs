@@ -44,16 +44,23 @@ struct Disk {
     /// The machine stops at the first mutating operation beyond this count.
     stop_after: Option<u64>,
     stopped: bool,
-    capacity: Option<u64>,
+    volume: Volume,
     lying_syncs: bool,
     /// After [`MemoryVfs::evict`], the blocks that have been loaded again, by path.
     loaded: Option<BTreeSet<(PathBuf, u64)>>,
     /// Whether no block is ever reported as cached.
     hides_cache: bool,
-    /// Whether the free space is reported as unlimited, whatever the capacity.
-    hides_capacity: bool,
     /// Identifies the physical disk across process restarts.
     disk_id: Arc<()>,
+}
+
+/// The properties of a disk that outlast a power failure.
+#[derive(Clone, Copy, Default)]
+struct Volume {
+    capacity: Option<u64>,
+    /// Whether the free space is reported as unlimited, whatever the capacity.
+    hides_capacity: bool,
+    copies_on_write: bool,
 }
 
 impl MemoryVfs {
@@ -67,7 +74,11 @@ impl MemoryVfs {
     pub fn crash(&self, seed: u64) -> MemoryVfs {
         let disk = lock(&self.disk);
         let root = lock(&disk.root).crashed(&mut Rng::new(seed), &mut BTreeMap::new());
-        let new = Disk { root: Arc::new(Mutex::new(root)), capacity: disk.capacity, ..Disk::default() };
+        let mut new = Disk { root: Arc::new(Mutex::new(root)), volume: disk.volume, ..Disk::default() };
+        // Removed files may be back. A real file system would not have given their space to others yet.
+        if let Some(capacity) = disk.volume.capacity.filter(|capacity| disk.used_bytes() <= *capacity) {
+            new.volume.capacity = Some(capacity.max(new.used_bytes()));
+        }
         MemoryVfs { disk: Arc::new(Mutex::new(new)) }
     }
 
@@ -82,11 +93,10 @@ impl MemoryVfs {
             ops: disk.ops,
             stop_after: disk.stop_after,
             stopped: disk.stopped,
-            capacity: disk.capacity,
+            volume: disk.volume,
             lying_syncs: disk.lying_syncs,
             loaded: disk.loaded.take(),
             hides_cache: disk.hides_cache,
-            hides_capacity: disk.hides_capacity,
             disk_id: disk.disk_id.clone(),
         };
         disk.stopped = true;
@@ -137,7 +147,17 @@ impl MemoryVfs {
 
     /// Limits the total size of all files. Growth beyond the limit fails with ENOSPC.
     pub fn set_capacity(&self, bytes: u64) {
-        lock(&self.disk).capacity = Some(bytes);
+        lock(&self.disk).volume.capacity = Some(bytes);
+    }
+
+    /// Returns the total size of all files. A file with several names counts once.
+    pub fn used_bytes(&self) -> u64 {
+        lock(&self.disk).used_bytes()
+    }
+
+    /// Makes every write need free space, even within a file's length, as on a copy-on-write file system.
+    pub fn copy_on_write(&self) {
+        lock(&self.disk).volume.copies_on_write = true;
     }
 
     /// Makes `sync_data` succeed without syncing, to check that crash tests detect missing syncs.
@@ -156,9 +176,9 @@ impl MemoryVfs {
         lock(&self.disk).hides_cache = true;
     }
 
-    /// Makes [`Vfs::free_bytes`] ignore the capacity until the next crash, as on a thinly provisioned volume.
+    /// Makes [`Vfs::free_bytes`] ignore the capacity, as on a thinly provisioned volume.
     pub fn hide_capacity(&self) {
-        lock(&self.disk).hides_capacity = true;
+        lock(&self.disk).volume.hides_capacity = true;
     }
 
     /// Counts the operation and returns its injected fault, if any. The caller applies a failed operation's partial
@@ -251,10 +271,18 @@ impl Disk {
         Ok(file)
     }
 
+    fn used_bytes(&self) -> u64 {
+        let mut files = Vec::new();
+        lock(&self.root).lengths(&mut files);
+        files.sort_unstable();
+        files.dedup();
+        files.iter().map(|(_, len)| len).sum()
+    }
+
     fn free_bytes(&self) -> u64 {
-        match self.capacity {
+        match self.volume.capacity {
             None => UNLIMITED_BYTES,
-            Some(capacity) => capacity.saturating_sub(lock(&self.root).bytes()),
+            Some(capacity) => capacity.saturating_sub(self.used_bytes()),
         }
     }
 }
@@ -387,7 +415,7 @@ impl Vfs for MemoryVfs {
 
     fn free_bytes(&self, _dir: &Path) -> io::Result<u64> {
         let disk = lock(&self.disk);
-        Ok(if disk.hides_capacity { UNLIMITED_BYTES } else { disk.free_bytes() })
+        Ok(if disk.volume.hides_capacity { UNLIMITED_BYTES } else { disk.free_bytes() })
     }
 }
 
@@ -445,6 +473,7 @@ impl File for MemoryFile {
         let (disk, fault) = self.vfs.begin(Op::Write, &self.path)?;
         let data = data.concat();
         let available = largest_len(&disk, &self.node).saturating_sub(offset);
+        let available = if disk.volume.copies_on_write { available.min(disk.free_bytes()) } else { available };
         let (keep, error) = match fault {
             Some(error) => (data.len() / 2, Some(error)),
             None if available < data.len() as u64 => (available as usize, Some(FaultError::Enospc)),

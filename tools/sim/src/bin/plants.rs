@@ -77,6 +77,12 @@ fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
         | Bug::AdviceCountsUnsynced => return vec![Plan::auto(seed)],
         Bug::RestorableAsGuest => return vec![Plan { backup: true, ..Plan::runbook(seed) }],
         Bug::LaggingMemberRejectsRenewals => return vec![Plan::networks(seed)],
+        Bug::ReclamationIgnoresBudget
+        | Bug::LeaderChecksOwnDisk
+        | Bug::TombstonesNotCounted
+        | Bug::FullStoreIsFatal
+        | Bug::UnknownBudgetBlocksWrites
+        | Bug::ReplicaBlocksWrites => return vec![Plan::volumes(seed)],
         _ => {}
     }
     if needs_runbook(bug) {
@@ -140,8 +146,8 @@ The search tries seeds from 0, each with the cluster sizes that suit the bug. A 
 the bug, and the command fails if a bug is not found within the seed limit. *Runs* is the number of runs up to and
 including the one that found the bug. `./scripts/test --all` repeats the search, starting with the seed listed here.
 To reproduce a row, pass `--plant`, `--seed` and `--members` to the [simulator](simulator.md). Add `--users` for an auth
-bug, and replace `--members` with `--runbooks` for a disaster recovery bug, or with `--auto` for a bug in automatic
-membership.
+bug, and replace `--members` with `--runbooks` for a disaster recovery bug, with `--auto` for a bug in automatic
+membership, or with `--volumes` for a disk space bug.
 
 *Found by* names the first check that failed:
 
@@ -151,6 +157,7 @@ membership.
 - `progress` checks writes, leadership and leases while disks are slow.
 - `runbook` checks the expected outcome of an operator action.
 - `auto` checks the IDs and the data of members that manage themselves.
+- `space` checks the admission of writes and the recovery when volumes fill up.
 - `panic` is an assertion in the member itself.
 
 | bug | description | members | seed | runs | found by | seed limit |

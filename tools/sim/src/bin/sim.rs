@@ -18,6 +18,7 @@ sim [--seed N | --first A --count N] [--members 1..5]
   --runbooks         random sequences of operator actions instead of faults; the seed selects the members
   --auto             like --runbooks, for members that manage themselves; every third seed has a backup
   --networks         members far apart, with priorities and read replicas, under faults of their links
+  --volumes          finite volumes that the store or other programs fill; every fourth seed has compression
   --backup           members archive to a faulty object store, and each run restores from it; also with --runbooks
   --limits           prefixes have limits that change during the faults
   --compression      each start of a member draws --compression; also with --runbooks and --auto
@@ -48,6 +49,7 @@ struct Args {
     runbooks: bool,
     auto: bool,
     networks: bool,
+    volumes: bool,
     backup: bool,
     limits: bool,
     compression: bool,
@@ -73,6 +75,7 @@ impl Args {
                 "--runbooks" => this.runbooks = true,
                 "--auto" => (this.runbooks, this.auto) = (true, true),
                 "--networks" => (this.runbooks, this.networks) = (true, true),
+                "--volumes" => (this.runbooks, this.volumes) = (true, true),
                 "--backup" => this.backup = true,
                 "--limits" => this.limits = true,
                 "--compression" => this.compression = true,
@@ -92,13 +95,16 @@ impl Args {
             && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
         {
             return Err(
-                "--runbooks, --auto and --networks take only --backup, --compression, --seed, --first, --count, \
-                 --trace, --twice, --plant and --threads"
+                "--runbooks, --auto, --networks and --volumes take only --backup, --compression, --seed, --first, \
+                 --count, --trace, --twice, --plant and --threads"
                     .to_owned(),
             );
         }
         if this.networks && (this.auto || this.backup || this.compression) {
             return Err("--networks conflicts with --auto, --backup and --compression".to_owned());
+        }
+        if this.volumes && (this.auto || this.backup || this.networks) {
+            return Err("--volumes conflicts with --auto, --backup and --networks".to_owned());
         }
         Ok(this)
     }
@@ -131,6 +137,8 @@ impl Args {
             Plan::auto(seed)
         } else if self.networks {
             Plan::networks(seed)
+        } else if self.volumes {
+            Plan::volumes(seed)
         } else if self.runbooks {
             Plan::runbook(seed)
         } else {
@@ -140,7 +148,7 @@ impl Args {
             users: self.users || plan.users,
             backup: self.backup || plan.backup,
             limits: self.limits,
-            compression: self.compression,
+            compression: self.compression || plan.compression,
             bug: self.bug,
             without: self.without.clone(),
             clients: self.clients,

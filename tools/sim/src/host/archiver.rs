@@ -258,7 +258,7 @@ impl Host {
     /// Checks that the node, which releases its log through `index`, causes no gap while the log is within its limit.
     pub(super) fn check_release(&mut self, index: u64, core: &mut Core) {
         // Retention also yields to free space, which the node may have last measured during a disk fault.
-        let may_lack_space = self.may_fail;
+        let may_lack_space = self.may_fail || self.space.was_filled;
         let (Some(archiving), Some(backup)) = (self.archiving(), core.backup.as_ref().filter(|it| !it.has_timelines))
         else {
             return;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cetera_node::event::{Effects, Event, EventBatch, Reply, Ticket, WalWrite};
 use cetera_node::job::Job;
-use cetera_node::shell::Environment;
+use cetera_node::shell::{Environment, LogSpace};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::tally::Tally;
 use cetera_node::{Node, Published};
@@ -56,6 +56,10 @@ impl Environment for ShellEnv<'_> {
 
     fn has_log_space(&self, bytes: u64) -> bool {
         self.process().log.space.has(bytes)
+    }
+
+    fn log_space(&self) -> Option<&LogSpace> {
+        Some(&self.process().log.space)
     }
 
     fn find_log_space(&mut self) {

@@ -48,6 +48,11 @@ impl Log {
         self.writer.has_failed() || appended.is_some_and(Appended::has_failed)
     }
 
+    /// Whether the log or the store failed on a full disk, which now has space.
+    pub(super) fn can_reopen(&self, store_can_reopen: bool) -> bool {
+        (store_can_reopen || self.writer.has_failed_for_space()) && self.writer.probe_space()
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.queue.is_empty() && self.write.is_none()
     }
@@ -75,6 +80,10 @@ impl Log {
 }
 
 impl Host {
+    pub(crate) fn log_awaits_space(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| !process.log.space.has(0))
+    }
+
     pub(super) fn enqueue_writes(&mut self, writes: impl Into<VecDeque<WalWrite>>, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
         let writes = writes.into();

@@ -119,9 +119,9 @@ impl Process {
         }
     }
 
-    /// A member serves clients once it has published its attributes.
+    /// A member serves clients once it has published its attributes, or a full disk may prevent that.
     pub(super) fn serving(&self) -> bool {
-        self.publish.is_done()
+        self.publish.is_done() || self.publish.is_waived
     }
 
     pub(super) fn log_has_failed(&self) -> bool {

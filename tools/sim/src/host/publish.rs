@@ -1,5 +1,5 @@
 //! Publishes a member's attributes through the log, and the cluster version if none is set. The member serves clients
-//! only after that, when it has applied everything that it acknowledged before a restart.
+//! only after that, when it has applied everything that it acknowledged before a restart, or if its disk is full.
 
 use cetera_node::event::{Event, Proposal, Reply, Ticket};
 use cetera_proto::{etcdserverpb as pb, membershippb};
@@ -19,6 +19,8 @@ const CLUSTER_VERSION: &str = "3.7.0";
 #[derive(Debug, Default)]
 pub(super) struct Publish {
     stage: Stage,
+    /// The member has opened its port early, because its disk was full.
+    pub(super) is_waived: bool,
     /// The number of attempts, which is also the latest ticket's slot.
     tries: u64,
     /// When the pending attempt started.
@@ -44,7 +46,8 @@ impl Host {
     /// run has them.
     pub(super) fn publish_tick(&mut self, core: &mut Core) {
         self.publish_step(core);
-        if self.process.as_ref().is_some_and(|process| !process.publish.is_done()) {
+        if let Some(process) = self.process.as_mut().filter(|process| !process.publish.is_done()) {
+            process.publish.is_waived |= process.access.published().serves_unpublished();
             let after_us = self.clock.world_us_until(core.options.tick_ms * 1_000);
             self.schedule(after_us, Thread::Publish, core);
         } else if let Some(process) =

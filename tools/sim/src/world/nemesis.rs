@@ -27,8 +27,6 @@ const FIRST_US: u64 = 1_500_000;
 const CALM_US: u64 = 10_000_000;
 /// A run that has too few faults by this time gets additional kinds.
 const MORE_US: u64 = 150_000_000;
-/// The capacity of a disk without a limit.
-pub(crate) const UNBOUNDED: u64 = 1 << 40;
 /// The share of slow and stalled disks whose machines also lose power.
 const POWER_LOSS_PER_MILLE: u64 = 400;
 
@@ -40,6 +38,7 @@ enum Undo {
     Links(Vec<(usize, usize, LinkFaults)>),
     Pace(usize),
     Disk(usize),
+    Space(usize),
     PowerLossAtOp(usize, MemoryVfs),
 }
 
@@ -226,13 +225,13 @@ impl World {
                 host.end_disk_fault();
                 if host.disk_faults == 0 {
                     host.disk.clear_faults();
-                    host.disk.set_capacity(UNBOUNDED);
                 }
                 if host.log_has_failed() {
                     host.kill(core);
                     host.start_later(core);
                 }
             }
+            Undo::Space(member) => hosts[member].free_disk(),
             Undo::PowerLossAtOp(member, disk) => {
                 // If the disk is unchanged, it never reached the chosen operation.
                 let host = &mut hosts[member];
@@ -362,13 +361,9 @@ impl World {
             }
             FullDisk => {
                 let member = rng.index(hosts.len());
-                let host = &mut hosts[member];
-                host.begin_disk_fault();
-                host.disk.set_capacity(UNBOUNDED);
-                let used = UNBOUNDED - host.disk.free_bytes(Path::new(DATA_DIR)).unwrap_or(UNBOUNDED);
                 let room = rng.skewed(0, 200_000);
-                host.disk.set_capacity(used + room);
-                Some((Undo::Disk(member), format!("m{member}: {room} bytes are left")))
+                hosts[member].fill_disk(room);
+                Some((Undo::Space(member), format!("m{member}: {room} bytes are left")))
             }
             DiskLost => {
                 let member = pick(hosts, rng, |host| host.role != Role::Unused && host.stop_reason.is_none())?;

@@ -63,15 +63,14 @@ impl DirState {
         DirState { durable: entries.clone(), entries, pending: Vec::new() }
     }
 
-    /// Returns the total size of the files in the directory and its subdirectories.
-    pub(super) fn bytes(&self) -> u64 {
-        self.entries
-            .values()
-            .map(|node| match node {
-                Node::File(file) => lock(file).volatile.len(),
-                Node::Dir(dir) => lock(dir).bytes(),
-            })
-            .sum()
+    /// Collects the identity and length of each file in this tree.
+    pub(super) fn lengths(&self, files: &mut Vec<(*const Mutex<FileState>, u64)>) {
+        for node in self.entries.values() {
+            match node {
+                Node::File(file) => files.push((Arc::as_ptr(file), lock(file).volatile.len())),
+                Node::Dir(dir) => lock(dir).lengths(files),
+            }
+        }
     }
 }
 

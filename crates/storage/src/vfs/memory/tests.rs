@@ -187,3 +187,17 @@ fn locks_names_and_views() {
     assert_eq!(file.view(4999, 2, &mut |_| ()).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     file.view(5000, 0, &mut |bytes| assert!(bytes.is_empty())).unwrap();
 }
+
+#[test]
+fn links_take_no_space_and_overwrites_need_it_with_copy_on_write() {
+    let vfs = MemoryVfs::new();
+    let file = vfs.create(Path::new("/a")).unwrap();
+    file.allocate(100).unwrap();
+    vfs.hard_link(Path::new("/a"), Path::new("/b")).unwrap();
+    assert_eq!(vfs.used_bytes(), 100);
+    vfs.set_capacity(110);
+    file.write_at(&[&[1; 50]], 0).unwrap();
+    vfs.copy_on_write();
+    file.write_at(&[&[2; 10]], 0).unwrap();
+    assert_eq!(file.write_at(&[&[3; 11]], 0).unwrap_err().kind(), io::ErrorKind::StorageFull);
+}

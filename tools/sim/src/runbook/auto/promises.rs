@@ -1,16 +1,11 @@
 //! Damages disks, and then acts on what the members report, as an operator or a rollout would.
 
-use std::path::Path;
-
 use cetera_check::history::Outcome;
 use cetera_node::auto::{ForceRequest, Report, Silence, Status, Survey};
 use cetera_node::limits;
-use cetera_storage::vfs::Vfs as _;
 
-use crate::host::DATA_DIR;
 use crate::runbook::{Runbook, Step};
 use crate::scenario::{ScriptError, put};
-use crate::world::nemesis::UNBOUNDED;
 use crate::world::operator::peer_urls;
 
 /// The time in which a signal must reflect a disk that hangs or is full, even in an idle cluster.
@@ -25,14 +20,10 @@ impl Runbook {
         self.note(if fills { "fill-disks" } else { "hang-disks" }, &victims);
         self.await_agreement()?;
         for &machine in &victims {
-            if fills { self.fill_disk(machine) } else { self.script.stall_disk(machine) }
+            if fills { self.host(machine).fill_disk(4_096) } else { self.script.stall_disk(machine) }
         }
         self.script.wait_us(DETECTION_US);
         for machine in self.cluster.machines.clone() {
-            // A member that crashed may be unable to start on a full disk.
-            if victims.contains(&machine) && !self.script.is_alive(machine) {
-                continue;
-            }
             let (own, survey) = self.survey(machine)?;
             let status = Status::of(&own, &survey);
             if status.is_healthy {
@@ -51,8 +42,7 @@ impl Runbook {
             }
         }
         for &machine in victims.iter().filter(|_| fills) {
-            self.host(machine).disk.set_capacity(UNBOUNDED);
-            self.host(machine).end_disk_fault();
+            self.host(machine).free_disk();
         }
         self.settle(&self.bystanders(&[]))
     }
@@ -116,14 +106,6 @@ impl Runbook {
         self.force(chosen);
         self.start(&others);
         self.admit(&others, &kept)
-    }
-
-    fn fill_disk(&mut self, machine: usize) {
-        let host = self.host(machine);
-        host.begin_disk_fault();
-        host.disk.set_capacity(UNBOUNDED);
-        let used = UNBOUNDED - host.disk.free_bytes(Path::new(DATA_DIR)).unwrap_or(UNBOUNDED);
-        host.disk.set_capacity(used + 4_096);
     }
 
     /// Writes a key that the model has, and accepts no failure.
