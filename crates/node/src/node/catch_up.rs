@@ -8,7 +8,6 @@ use cetera_storage::revision::Revision;
 use super::{Mode, Node};
 use crate::event::{Effects, Fatal, Implementation};
 use crate::job::{FetchEntries, Job, NewSnapshot};
-use crate::limits;
 use crate::retention::Unarchived;
 use crate::snapshot::SnapshotFiles;
 
@@ -145,7 +144,7 @@ impl Node {
         } else if self.retention.lacks_space()
             && (!self.retention.holds || self.log_floor() >= self.group.first_index())
         {
-            self.shed_log(self.retention.following_bytes().max(limits::CHECKPOINT_LOG_BYTES_MIN), effects);
+            self.shed_log(self.retention.following_bytes().max(2 * self.space.account.budget.wal_segment), effects);
         } else if !self.leads() && self.retention.is_oversized() {
             self.shed_log(self.retention.ordinary_bytes(), effects);
         }
