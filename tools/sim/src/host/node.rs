@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use cetera_node::event::{Event, Fatal};
+use cetera_node::job::{JobDone, Work};
 use cetera_node::shell::{Next, SteppedBy, Stepper};
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::NodeAccess as _;
@@ -25,6 +26,8 @@ impl Host {
     /// Queues an event for the node thread.
     pub(crate) fn send(&mut self, event: Event, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
+        self.space.failed_rewrites +=
+            u64::from(matches!(event, Event::Job(JobDone::Failed { what: Work::Rewrite, .. })));
         process.turns.inbox.send(event);
         self.wake_node(core);
     }

@@ -18,6 +18,7 @@ pub(crate) struct Space {
     pub(super) was_filled: bool,
     /// Another program keeps taking the space that the member frees.
     pub(crate) is_contested: bool,
+    pub(crate) failed_rewrites: u64,
     probe_us: u64,
 }
 

@@ -1,8 +1,11 @@
 //! Defines the ways in which volumes fill up. Each incident ends with all members accepting writes.
 
+use cetera_check::history::Request;
 use cetera_node::conditions::Condition;
+use cetera_proto::etcdserverpb as pb;
 use cetera_storage::vfs::memory::{Fault, FaultError, Op};
 
+use super::writes::{BULK, prefix_end};
 use super::{FileSystem, SECOND_US, SEGMENT_BYTES, Step, VOLUME_BYTES_MIN, Volumes, WAL_SEGMENT_BYTES};
 use crate::scenario::ScriptError;
 
@@ -16,7 +19,7 @@ pub(super) const MENU: [(&str, Incident); 11] = [
     ("unequal-volumes", Volumes::unequal_volumes),
     ("other-program", Volumes::other_program),
     ("other-program", Volumes::other_program),
-    ("other-program", Volumes::other_program),
+    ("tight-compaction", Volumes::tight_compaction),
     ("tight-snapshot", Volumes::tight_snapshot),
     ("failed-syncs", Volumes::failed_syncs),
     ("older-voters", Volumes::older_voters),
@@ -89,6 +92,31 @@ impl Volumes {
         self.write(load, bytes)?;
         self.maybe_restart();
         self.check_promises()?;
+        self.recover()
+    }
+
+    /// Compacts with less free space than a segment. Every step of reclamation must fit.
+    fn tight_compaction(&mut self) -> Step {
+        if self.file_system == FileSystem::HiddenQuota {
+            return self.other_program();
+        }
+        let (load, leader) = (self.draw_load()?, self.script.leader()?);
+        self.write(load, 2 * SEGMENT_BYTES)?;
+        let delete = pb::DeleteRangeRequest { key: BULK.into(), range_end: prefix_end(BULK), ..Default::default() };
+        self.script.call_with_retry(leader, &Request::DeleteRange(delete))?;
+        self.await_expiry()?;
+        // The second round takes the space that the members have freed after the first.
+        let bytes = self.rng.within(SEGMENT_BYTES / 8, SEGMENT_BYTES * 3 / 4);
+        for _ in 0..2 {
+            (0..self.machines).for_each(|machine| self.leave_free(machine, bytes));
+            self.script.wait_us(5 * SECOND_US);
+        }
+        self.script.world.hosts.iter_mut().for_each(|host| host.space.failed_rewrites = 0);
+        self.compact()?;
+        self.script.wait_us(3 * SECOND_US);
+        if let Some(host) = self.script.world.hosts.iter().find(|host| host.space.failed_rewrites > 0) {
+            return Err(ScriptError(format!("a step of reclamation does not fit on m{}", host.index)));
+        }
         self.recover()
     }
 

@@ -83,7 +83,7 @@ impl Volumes {
         self.compact()
     }
 
-    fn compact(&mut self) -> Step {
+    pub(super) fn compact(&mut self) -> Step {
         let leader = self.script.leader()?;
         let view = self.script.world.hosts[leader].node().map(|node| node.published().view.clone());
         if let Some(revision) = view.filter(|it| it.compacted() < it.revision()).map(|it| it.revision()) {
