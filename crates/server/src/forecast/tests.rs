@@ -1,5 +1,7 @@
 //! Tests the warnings about disks, with sizes that are scaled down from megabytes to kilobytes.
 
+use std::path::Path;
+
 use cetera_storage::vfs::MemoryVfs;
 
 use super::*;
