@@ -229,3 +229,23 @@ async fn an_interrupted_stream_resumes_after_the_last_key() {
     let _ = tokio::join!(async { assert_eq!(reading.await, ["a", "b", "c"]) }, breaks.put("x", "y"));
     server.abort();
 }
+
+#[tokio::test]
+async fn pages_keep_their_order_and_revision_when_canceled_at_every_poll() {
+    let server = Server::start().expect("a server");
+    let client = Client::new(server.endpoint()).expect("an address");
+    // Both revisions select the latest state.
+    for revision in [0, -1] {
+        write(&client, "a/", 5).await;
+        let expected = client.get("a/").prefix().await.expect("read");
+        let mut pages = client.get("a/").prefix().revision(revision).pages(2);
+        let mut kvs = Vec::new();
+        while let Some(page) = std::future::poll_fn(|cx| std::pin::pin!(pages.next()).poll(cx)).await {
+            let page = page.expect("a page");
+            assert_eq!(page.revision(), expected.revision());
+            kvs.extend(page.kvs);
+            client.delete("a/0004").await.expect("deleted");
+        }
+        assert_eq!(kvs, expected.kvs);
+    }
+}

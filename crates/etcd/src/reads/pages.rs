@@ -86,7 +86,7 @@ impl Reader {
 
     /// Records a page and moves the range past it.
     fn advance(&mut self, page: &mut GetResponse) {
-        if self.request.revision == 0 {
+        if self.request.revision <= 0 {
             self.request.revision = page.header.revision;
         }
         page.header.revision = self.request.revision;
