@@ -79,7 +79,9 @@ impl Barrier {
     pub async fn wait(&self) -> Result<(), Error> {
         let get = Get::new(&self.key).keys_only();
         let mut found = self.client.execute(get.clone()).await?;
-        while !found.is_empty() {
+        // A key that was created later proves a release, even though the barrier is held again.
+        let started = found.revision();
+        while found.iter().any(|kv| kv.create_revision <= started) {
             if let Err(error) = deletion(&self.client, &self.key, found.revision()).await {
                 back_off(error).await?;
             }
