@@ -4,6 +4,7 @@ use super::MemberClient;
 use super::destination::Destination;
 use crate::Error;
 use crate::stream::awaited;
+use crate::transport::balancer::lock;
 use crate::transport::stream::Receiver;
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
@@ -14,6 +15,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
+use std::sync::{Condvar, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
@@ -214,11 +216,35 @@ enum Chunk {
     Complete,
 }
 
+static PARTS_IN_USE: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+static PART_RELEASED: Condvar = Condvar::new();
+
+/// Reserves a temporary file within this process. The writer of a canceled save outlives its future, and would
+/// otherwise overwrite or remove the file of the next attempt.
+struct PartLock(PathBuf);
+
+impl PartLock {
+    fn acquire(part: &Path) -> PartLock {
+        let part = part.to_path_buf();
+        let parts = PART_RELEASED.wait_while(lock(&PARTS_IN_USE), |parts| parts.contains(&part));
+        parts.unwrap_or_else(PoisonError::into_inner).push(part.clone());
+        PartLock(part)
+    }
+}
+
+impl Drop for PartLock {
+    fn drop(&mut self) {
+        lock(&PARTS_IN_USE).retain(|part| *part != self.0);
+        PART_RELEASED.notify_all();
+    }
+}
+
 /// Writes the chunks to a temporary file, and renames it to `path` once it is complete.
 fn write(path: &Path, mut chunks: mpsc::Receiver<Chunk>) -> Result<(), String> {
     let mut name = path.as_os_str().to_os_string();
     name.push(".part");
     let part = PathBuf::from(name);
+    let _exclusive = PartLock::acquire(&part);
     let failed = |path: &Path, e: io::Error| format!("{}: {e}", path.display());
     let written = write_part(&part, &mut chunks).map_err(|e| failed(&part, e));
     let renamed = written.and_then(|()| rename_durably(&part, path).map_err(|e| failed(path, e)));
