@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_mvcc::{Cold, CompactionHash, HashKv, StoreRewrite};
+use cetera_mvcc::{Cold, CompactionHash, HashKv, StoreRewrite, WriteError};
 use cetera_proto::ceterapb::SnapshotFile;
 use cetera_proto::raftpb;
 use cetera_raft::Entry;
@@ -20,10 +20,10 @@ use cetera_storage::checkpoint::{self, CheckpointWriter};
 use cetera_storage::datadir;
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::{LogManifest, LogReader, RemoveJob, RewriteDone, SyncJob, WriteJob};
-use cetera_storage::vfs::{File, Vfs};
+use cetera_storage::vfs::{File, Vfs, is_disk_full};
 use cetera_storage::wal::{WalReader, ballast};
 
-use crate::checkpoint_sink::Sink;
+use crate::checkpoint_sink::{Sink, to_io};
 use crate::evidence::{self, SaveState};
 pub use crate::long_apply::{LongApplied, LongApply};
 use crate::replay::{decode, each_logged};
@@ -181,6 +181,7 @@ pub enum Work {
     Quarantine,
     Remove,
     RaiseFormat,
+    CheckpointWithoutSpace,
     /// A long apply. The state is lost, so the node stops.
     Apply,
 }
@@ -188,7 +189,7 @@ pub enum Work {
 impl Work {
     pub fn name(self) -> &'static str {
         match self {
-            Self::Checkpoint => "checkpoint",
+            Self::Checkpoint | Self::CheckpointWithoutSpace => "checkpoint",
             Self::Rewrite => "rewrite",
             Self::Remove => "removing replaced revision log segments",
             Self::CompactionHash => "compaction hash",
@@ -328,7 +329,10 @@ impl Job {
             Self::Checkpoint { index, log, state, snapshot } => {
                 match write_checkpoint(vfs, checkpoints, (index, log), *state, snapshot) {
                     Ok((bytes, manifest, snapshot)) => JobDone::Checkpoint { index, bytes, manifest, snapshot },
-                    Err(error) => JobDone::Failed { what: Work::Checkpoint, error },
+                    Err(error) => {
+                        let what = if is_disk_full(&error) { Work::CheckpointWithoutSpace } else { Work::Checkpoint };
+                        JobDone::Failed { what, error: error.to_string() }
+                    }
                 }
             }
             Self::FetchEntries(fetch) => JobDone::Fetched { low: fetch.low, entries: fetch.run() },
@@ -420,12 +424,15 @@ fn write_checkpoint(
     (index, log): (u64, u32),
     state: StateCheckpoint,
     snapshot: Option<NewSnapshot>,
-) -> Result<(u64, LogManifest, Option<Arc<SnapshotFiles>>), String> {
+) -> io::Result<(u64, LogManifest, Option<Arc<SnapshotFiles>>)> {
     let manifest = state.manifest().clone();
-    let writer = CheckpointWriter::create(vfs.clone(), dir, index, log).map_err(|error| error.to_string())?;
+    let writer = CheckpointWriter::create(vfs.clone(), dir, index, log).map_err(to_io)?;
     let mut sink = Sink(writer);
-    state.write(&mut sink).map_err(|error| error.to_string())?;
-    let path = sink.0.finish().map_err(|error| error.to_string())?;
+    state.write(&mut sink).map_err(|error| match error {
+        WriteError::Sink(error) => error,
+        WriteError::Log(error) => io::Error::other(error.to_string()),
+    })?;
+    let path = sink.0.finish().map_err(to_io)?;
     let bytes = vfs.open(&path).and_then(|file| file.len()).unwrap_or(0);
     // Copy the new checkpoint before removing the old one, so that one of them always has two copies.
     let copied = checkpoint::keep_copy(vfs, dir, index, log);

@@ -611,7 +611,14 @@ impl Wal {
             return Ok(());
         }
         // Do the step that can fail recoverably before the sync, whose failure is fatal.
-        let next = self.next_segment(self.next_len(bytes + reserve))?;
+        let usual = self.options.segment_bytes;
+        let next = match self.next_segment(self.next_len(bytes + reserve, usual)) {
+            // A short segment lets the entries in flight commit, and the deletes behind them.
+            Err(WalError::NoSpace) if self.ballast.free(&*self.vfs, &self.dir, usual) => {
+                self.next_segment(self.next_len(bytes + reserve, usual / 16))?
+            }
+            next => next?,
+        };
         if let Err(error) = self.sync() {
             self.ready = Some(next);
             return Err(error);
@@ -623,10 +630,10 @@ impl Wal {
     }
 
     /// Returns the length of the next segment, given that its first batch needs `bytes`.
-    fn next_len(&self, bytes: u64) -> u64 {
+    fn next_len(&self, bytes: u64, least: u64) -> u64 {
         let needed = (header_bytes(&self.metadata) + bytes).next_multiple_of(4096);
         assert!(needed <= MAX_SEGMENT_BYTES, "a batch of {bytes} bytes exceeds the maximum segment size");
-        needed.max(self.options.segment_bytes)
+        needed.max(least)
     }
 
     fn encode(&self, batch: &WalBatch, compressed: Option<Vec<u8>>, flags: u32) -> Encoded {

@@ -159,7 +159,7 @@ fn a_database_that_would_fill_the_disk_is_refused_at_its_first_page() {
     assert_eq!((total, total % 4096), (database.len() as u64, 0), "there is no trailing checksum");
     disk.set_capacity(total * 3 / 2);
     let error = joiner.snapshots.begin_import().unwrap().unwrap().write(&database[..4096], total).unwrap_err();
-    assert!(error.to_string().contains(&format!("requires {} more bytes", 2 * total)), "{error}");
+    assert!(error.to_string().contains(&format!("requires {} more bytes", 2 * total + 512)), "{error}");
 }
 
 #[test]

@@ -199,7 +199,8 @@ impl Node {
 
     fn job_failed(&mut self, what: Work, effects: &mut Effects) {
         match what {
-            Work::Checkpoint => {
+            Work::Checkpoint | Work::CheckpointWithoutSpace => {
+                self.space.account.owes_checkpoint |= what == Work::CheckpointWithoutSpace;
                 self.outgoing.on_created(None, self.now_ms);
                 self.checkpoints.failed(&self.published.view, self.now_ms);
                 if self.state.store().log().has_failed_for_space() {

@@ -76,6 +76,7 @@ impl Space {
         self.own.put_bytes == 0
             && (self.own.entry_bytes < self.account.budget.store_segment
                 || self.account.log_room() < self.account.budget.wal_segment
+                || self.account.owes_checkpoint
                 || self.account.is_log_volume_exhausted())
     }
 

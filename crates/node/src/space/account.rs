@@ -49,7 +49,7 @@ pub(crate) struct Account {
     has_ballast: bool,
     has_made_room: bool,
     /// A write has failed since the last checkpoint, so any space that appears goes to reclamation first.
-    owes_checkpoint: bool,
+    pub(crate) owes_checkpoint: bool,
 }
 
 impl Account {
@@ -225,9 +225,10 @@ impl Account {
     /// Returns whether to free the space that is held back, because reclamation has none, and would return more. This
     /// happens once per shortage and checkpoint.
     pub(crate) fn take_rescue_due(&mut self, garbage_bytes: impl FnOnce() -> u64) -> bool {
-        self.has_made_room &= !self.can_write();
-        let is_due =
-            !self.has_made_room && self.budget.for_copy(self.free()) == 0 && garbage_bytes() > self.budget.ballast();
+        self.has_made_room &= self.owes_checkpoint || !self.can_write();
+        let is_due = !self.has_made_room
+            && (self.owes_checkpoint || self.budget.for_copy(self.free()) == 0)
+            && garbage_bytes() > self.budget.ballast();
         self.has_made_room |= is_due;
         is_due
     }

@@ -383,7 +383,8 @@ fn failed_writes_free_the_ballast_but_leave_half_for_a_restart() {
     wal.append(&batch([entry(2, 1, 700)])).unwrap_err();
     assert_eq!(held(), 1_024);
     vfs.clear_faults();
-    vfs.fail(Fault::once(Op::Write, FaultError::Enospc));
+    // The first write of an open repeats the last batch, and the second begins the epoch.
+    vfs.fail(Fault::once(Op::Write, FaultError::Enospc).after(1));
     assert_eq!((open(&vfs, 0).unwrap().1.entries.len(), held()), (1, 1_024 - 64));
 }
 
