@@ -251,7 +251,7 @@ impl RevLog {
                 let _ = self.write_job().run();
             }
         }
-        let compresses = self.compression.is_active();
+        let (compresses, segment_bytes) = (self.compression.is_active(), self.segment_bytes());
         let mut plan = |pending: &Pending, active: &Active| {
             let raw = Location::raw(active.id, active.position as u32, len as u32);
             match payload {
@@ -262,7 +262,7 @@ impl RevLog {
             }
         };
         let (location, active) = match self.active.as_mut().map(|active| (plan(&self.pending, active), active)) {
-            Some((location, active)) if location.end() <= active.limit => (location, active),
+            Some((location, active)) if location.end() <= active.limit.min(segment_bytes) => (location, active),
             _ => {
                 let id = self.next_id.fetch_add(1, Ordering::Relaxed);
                 let length = self.options.segment_bytes.max(SEGMENT_HEADER + size);
@@ -291,6 +291,12 @@ impl RevLog {
         self.sparse.visit(revision, location.offset.into(), &mut chunk.sparse);
         self.appended = revision;
         location
+    }
+
+    /// Returns the size at which a segment is sealed. On a nearly full disk, smaller ones take less room to rewrite,
+    /// and those of a bulk deletion's tombstones need no copying at all.
+    fn segment_bytes(&self) -> u64 {
+        self.options.segment_bytes / if self.is_low_on_space && self.defers_writes() { 4 } else { 1 }
     }
 
     /// Writes the pending records, with one vectored write per segment, and makes them visible to new

@@ -67,7 +67,7 @@ impl Node {
         Ok(())
     }
 
-    fn has_slices(&self) -> bool {
+    pub(super) fn has_slices(&self) -> bool {
         let store = self.state.store();
         (store.is_compacting() || store.is_relocating())
             && !self.health.is_broken()

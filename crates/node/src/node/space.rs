@@ -311,9 +311,16 @@ impl Node {
             let footprint = self.state.footprint(request_of(entry), room.negligible());
             let mut append = Append { log_bytes: taken.log_bytes + entry.data.len() as u64, ..taken };
             append.footprint.include(footprint);
-            if footprint.bytes() > 0 && !self.has_room_for(&append, room) {
-                // Applying the earlier entries may show that this one deletes less.
-                self.space.declined = (entry.index == self.state.applied_index() + 1).then_some(append);
+            // Applying the earlier entries may show that this one deletes less, or may free space.
+            let is_next = entry.index == self.state.applied_index() + 1;
+            let lacks_room = footprint.bytes() > 0 && !self.has_room_for(&append, room);
+            // A member that reclaims more slowly than the others must not spend the room for that on tombstones.
+            let waits = footprint.tombstones > self.space.account.budget.grace()
+                && append.footprint.tombstones > room.delete
+                && (!is_next || self.is_reclaiming())
+                && !self.is_needed();
+            if lacks_room || waits {
+                self.space.declined = (lacks_room && is_next).then_some(append);
                 if at == 0 {
                     return;
                 }
@@ -333,17 +340,23 @@ impl Node {
     /// A voter that the quorum needs takes whatever its log and its memory can hold. Otherwise, the puts that were in
     /// flight when the disks filled up would block the deletes, and a new leader's reads.
     fn has_room_for(&self, append: &Append, own: Admission) -> bool {
-        let is_needed = || {
-            let follows = |voter: &u64| {
-                *voter == self.group.leader()
-                    || self.space.others.get(voter).is_none_or(|room| !room.is_behind && room.entry_bytes > 0)
-            };
-            !self.published.is_learner
-                && self.other_voters().filter(follows).count() < self.quorum()
-                && self.state.store().log().unwritten_bytes() < self.config.backlog_bytes as u64
-        };
         let is_logged = append.footprint.growth == 0 || append.log_bytes <= self.space.account.log_room();
-        is_logged && (own.holds(append.footprint) || is_needed())
+        is_logged && (own.holds(append.footprint) || self.is_needed())
+    }
+
+    fn is_needed(&self) -> bool {
+        let follows = |voter: &u64| {
+            *voter == self.group.leader()
+                || self.space.others.get(voter).is_none_or(|room| !room.is_behind && room.entry_bytes > 0)
+        };
+        !self.published.is_learner
+            && self.other_voters().filter(follows).count() < self.quorum()
+            && self.state.store().log().unwritten_bytes() < self.config.backlog_bytes as u64
+    }
+
+    fn is_reclaiming(&self) -> bool {
+        let account = &self.space.account;
+        self.has_slices() || account.is_changing(self.now_ms) && !account.owes_checkpoint
     }
 
     /// Stops acknowledging and voting until the shell restarts this member, which it does once there is space.

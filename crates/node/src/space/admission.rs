@@ -65,7 +65,7 @@ impl InFlight {
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Admission {
     pub(crate) put: u64,
-    delete: u64,
+    pub(crate) delete: u64,
     pub(crate) entry: u64,
 }
 

@@ -171,7 +171,7 @@ impl RevLog {
         // A corrupt segment is never rewritten: it stays in place, and no run spans it.
         let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size::of(s, s.file_bytes()));
         let sizes: Vec<Option<Size>> = sealed.iter().map(size).collect();
-        let chosen = choose(&sizes, self.options.segment_bytes, conditions);
+        let chosen = choose(&sizes, self.segment_bytes(), conditions);
         self.futile = chosen.is_none().then_some(conditions);
         let segments = sealed[chosen?].to_vec();
         // This drops the references to written files, which would keep their space in use.
