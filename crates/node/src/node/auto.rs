@@ -89,6 +89,9 @@ impl Node {
             if condition == Condition::SnapshotSpace {
                 let bytes = self.published.facts.snapshot_lacks_bytes;
                 finding.text += &format!(" It needs {bytes} more bytes ({} MiB).", bytes.div_ceil(1 << 20));
+            } else if condition == Condition::DiskFull && self.state.store().log().usage().lacks_space {
+                // Nothing is reclaimed before a checkpoint, which needs all records on disk.
+                finding.text = format!("{} {}", condition.row().message, Condition::DiskBehind.row().remedy);
             }
             report.add(finding);
         }
