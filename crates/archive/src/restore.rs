@@ -23,7 +23,7 @@ use cetera_state::{State, StateExport};
 pub use self::{
     archive::{Archive, Gap, gaps, time_text},
     member::{Created, create_member, create_member_at, create_member_from},
-    reader::{Counts, Observer, Phase, Reader},
+    reader::{Counts, Observer, Phase, Reader, TEMP_DIR_ADVICE},
     select::Target,
     verify::{Verified, verify},
 };
