@@ -9,7 +9,7 @@
 //! | Free space | Effect |
 //! | --- | --- |
 //! | Below about twice the reserve | Garbage is reclaimed eagerly, and checkpoints come sooner |
-//! | Below the reserve | The member is full. It follows the leader, but its room no longer admits puts. |
+//! | Below the reserve | The member is full. It follows the leader, but has no room for puts. |
 //! | Only what one step of reclamation needs | Large deletes are refused until the next compaction |
 //! | Only what a checkpoint needs | The member stops following, unless the quorum needs it |
 //! | None | Records wait in memory, and the write-ahead log uses its preallocated segments and its ballast |

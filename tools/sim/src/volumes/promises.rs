@@ -46,7 +46,7 @@ impl Volumes {
         Ok(())
     }
 
-    /// Waits until a quorum has deleted the keys of the leases, which are no longer renewed.
+    /// Waits until a quorum has deleted the keys of the abandoned leases.
     pub(super) fn await_expiry(&mut self) -> Step {
         let (voters, end) = (self.voters, prefix_end(LEASED));
         self.script.until("the lease expires", |script| {
