@@ -5,6 +5,7 @@
 package robustness
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -74,6 +75,9 @@ func (c testCase) run(t *testing.T) {
 	lg := zaptest.NewLogger(t)
 	config := c.scenario.Cluster
 	config.Logger, config.GoFailEnabled = lg, false
+	// etcd's test proxy stops accepting connections for good after 16 errors that nobody reads, and each attempt to reach
+	// a stopped member is one. Only the network faults need the proxy, and they stop no member.
+	_, config.PeerProxy = c.fault.(networkFault)
 	isCompressed := strings.HasPrefix(c.name, "Compressed")
 	if isCompressed {
 		enableCompression(t, &config)
@@ -91,7 +95,9 @@ func (c testCase) run(t *testing.T) {
 
 	reports := record(t, lg, cluster, c.scenario, c.fault)
 	defer saveHistory(t, c.name, reports)
-	if err := client.CheckEndOfTestHashKV(t.Context(), cluster); err != nil {
+	ctx, cancel := context.WithTimeout(t.Context(), validateTimeout)
+	defer cancel()
+	if err := client.CheckEndOfTestHashKV(ctx, cluster); err != nil {
 		t.Error("the hash comparison failed:", err)
 	}
 	if isCompressed {
