@@ -54,9 +54,9 @@ pub struct Member {
     disk_faults: Cell<u64>,
     /// Whether an active disk fault is fatal, so that the member serves again only after a restart.
     has_fatal_fault: Cell<bool>,
-    /// The last start that had a disk fault. That process may exit on its own.
+    /// The last start that had a disk fault.
     faulty_start: Cell<u64>,
-    /// The last start that had a fatal disk fault.
+    /// The last start that had a fatal disk fault. That process may exit on its own.
     failed_start: Cell<u64>,
     /// The last start that was sent SIGTERM.
     terminated_start: Cell<u64>,
@@ -267,7 +267,8 @@ impl Member {
     }
 
     fn classify(&self, status: ExitStatus) -> Exit {
-        let may_exit = self.had_disk_fault() || self.in_transition.get();
+        // A lack of space is not fatal, so it excuses no exit.
+        let may_exit = self.needs_restart() || self.in_transition.get();
         let terminated = self.terminated_start.get() == self.starts.get() && is_clean_exit(status);
         Exit { status, is_expected: terminated || (may_exit && status.code().is_some()) }
     }
