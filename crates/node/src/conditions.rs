@@ -231,7 +231,7 @@ impl Published {
     /// may prevent.
     pub fn serves_unpublished(&self) -> bool {
         let has_served = self.members.iter().any(|it| it.id == self.member_id && !it.client_urls.is_empty());
-        self.facts.is_disk_full && self.leader != 0 && has_served
+        self.facts.has_rejoined_full && has_served
     }
 
     /// Returns the conditions for an effect that does not depend on the time.

@@ -533,6 +533,9 @@ impl Node {
         if let Some(metadata) = &ready.snapshot {
             self.install_snapshot(metadata, effects)?;
         }
+        if self.space.has_missed_snapshot {
+            return Ok(());
+        }
         effects.wal.extend(self.writes.write(&mut ready, self.now_ms).filter(|_| self.mode == Mode::Running));
         for mut message in ready.messages {
             if message.r#type() == MessageType::MsgTimeoutNow {

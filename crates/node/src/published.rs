@@ -47,6 +47,8 @@ pub struct Facts {
     pub is_corrupt: bool,
     pub is_quota_full: bool,
     pub is_disk_full: bool,
+    /// Its disk is full, and a leader or a quorum has had the chance to show that its data is outdated.
+    pub has_rejoined_full: bool,
     pub is_disk_slow: bool,
     /// A sync takes longer than a request may.
     pub is_disk_hung: bool,

@@ -21,6 +21,7 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_proto::raftpb;
 use cetera_state::State;
 use cetera_state::auth::TokenEffect;
+use cetera_storage::vfs::is_disk_full;
 
 use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal, Rejection};
@@ -28,7 +29,7 @@ use crate::health::Trust;
 use crate::history::History;
 use crate::history::bootstrap::first_offered;
 use crate::job::{CatchUp, Job};
-use crate::snapshot::PreparedSnapshot;
+use crate::snapshot::{PreparedSnapshot, SnapshotError};
 
 impl Node {
     /// Returns whether the current step has replaced the state.
@@ -62,12 +63,34 @@ impl Node {
     ) -> Result<(), Fatal> {
         let snapshot = self.incoming.take_offered(metadata);
         let snapshot = snapshot.ok_or_else(|| Fatal("Raft accepted a snapshot that was never received".into()))?;
-        self.peers.state_replaced(History::of(snapshot.history()));
-        let (state, log) = snapshot.commit().map_err(fatal)?;
-        self.replace_state(state, (metadata.index, log), effects)?;
+        match self.commit_snapshot(*snapshot, effects)? {
+            Some((state, log)) => self.replace_state(state, (metadata.index, log), effects)?,
+            None => self.space.has_missed_snapshot = true,
+        }
         // The snapshot covers any entries that waited for their records.
         self.apply_queue.clear();
         Ok(())
+    }
+
+    /// Makes a snapshot the durable state. Without space for that, the member halts and keeps the files of both states,
+    /// as in a crash at this point.
+    fn commit_snapshot(
+        &mut self,
+        snapshot: PreparedSnapshot,
+        effects: &mut Effects,
+    ) -> Result<Option<(State, u32)>, Fatal> {
+        let history = History::of(snapshot.history());
+        match snapshot.commit() {
+            Ok(committed) => {
+                self.peers.state_replaced(history);
+                Ok(Some(committed))
+            }
+            Err(SnapshotError::Io { error, .. }) if is_disk_full(&error) => {
+                self.halt_for_space(effects);
+                Ok(None)
+            }
+            Err(error) => Err(fatal(error)),
+        }
     }
 
     /// Catches up and installs the replacement state, if this member is fenced and has received one.
@@ -108,8 +131,7 @@ impl Node {
             return Ok(());
         }
         let index = replacement.index();
-        self.peers.state_replaced(History::of(replacement.history()));
-        let (state, log) = replacement.commit().map_err(fatal)?;
+        let Some((state, log)) = self.commit_snapshot(*replacement, effects)? else { return Ok(()) };
         if !is_same(&state.conf_state(), &self.group.conf_state()) {
             return Err(Fatal("the repaired state has a different membership; restart this member".into()));
         }

@@ -78,6 +78,7 @@ impl Node {
             is_corrupt: self.health.has_hit_corruption() || self.state.store().log().is_corrupt(),
             is_quota_full: quota.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it),
             is_disk_full: self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),
+            has_rejoined_full: self.disks.is_full && self.has_rejoined(),
             is_behind_for_space: self.space.own.is_behind,
             snapshot_lacks_bytes: self.space.own.snapshot_lacks_bytes,
             can_reopen: self.space.can_reopen(self.now_ms),

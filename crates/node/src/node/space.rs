@@ -16,6 +16,7 @@ use crate::replies::reject_all;
 use crate::space::DiskSpace;
 use crate::space::account::Account;
 use crate::space::admission::{Admission, InFlight};
+use crate::standing::Standing;
 
 /// The least time before a member that has halted for lack of space restarts.
 const REOPEN_DELAY_MS: u64 = 2_000;
@@ -34,6 +35,8 @@ pub(super) struct Space {
     pub(super) voters_quota: Option<(u64, u64)>,
     /// When the member halted because a write that cannot be retried found no space.
     halted_ms: Option<u64>,
+    /// That write was the installation of a snapshot, so the group's output no longer follows from the state.
+    pub(super) has_missed_snapshot: bool,
 }
 
 #[derive(Copy, Clone)]
@@ -55,6 +58,7 @@ impl Space {
             window: usize::MAX,
             voters_quota: None,
             halted_ms: None,
+            has_missed_snapshot: false,
         }
     }
 
@@ -196,6 +200,15 @@ impl Node {
     pub(super) fn others_have_room(&self) -> bool {
         self.other_voters().filter(|voter| self.disks.of(*voter).is_none_or(|disk| !disk.is_full)).count()
             >= self.quorum()
+    }
+
+    /// Returns whether this member has a leader, or is in contact with a quorum that has no space to elect one.
+    pub(super) fn has_rejoined(&self) -> bool {
+        let voters = || self.other_voters().count() + usize::from(!self.published.is_learner);
+        self.leader() != 0
+            || matches!(self.standing, Standing::Current | Standing::Behind)
+                && voters() >= self.quorum()
+                && !self.others_have_room()
     }
 
     fn quorum(&self) -> usize {

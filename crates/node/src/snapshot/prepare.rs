@@ -144,7 +144,10 @@ impl PreparedSnapshot {
         let Self { place, index, state, mut leftovers, .. } = self;
         leftovers.kept = true;
         let (from, log) = (&leftovers.checkpoint, leftovers.log);
-        checkpoint::publish(place.vfs.as_ref(), &place.checkpoints, from, index, log).map_err(corrupt)?;
+        checkpoint::publish(place.vfs.as_ref(), &place.checkpoints, from, index, log).map_err(|error| match error {
+            checkpoint::CheckpointError::Io { path, error } => SnapshotError::Io { path, error },
+            error => corrupt(error),
+        })?;
         Ok((state, log))
     }
 }

@@ -7,6 +7,7 @@ use cetera_proto::etcdserverpb::{self as pb, WatchResponse};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeRemoveNode};
 use cetera_services::hub::{Create, Failure, Hub, HubOptions, Origin, Part, Sink, StreamKey};
 use cetera_storage::vfs::Vfs as _;
+use cetera_storage::vfs::memory::{Fault, FaultError, Op};
 
 use crate::group::harness::{Cluster, TICK_MS};
 
@@ -428,6 +429,25 @@ fn a_crash_at_any_operation_leaves_the_old_state_or_the_new() {
         op += 1;
     }
     assert!(seen[0] > 10 && seen[1] > 3, "both outcomes were met: {seen:?} in {op}");
+}
+
+#[test]
+fn a_member_without_space_to_install_a_snapshot_halts_and_keeps_its_state() {
+    let (mut cluster, leader, laggard) = with_laggard(0, 330);
+    let old = cluster.published(laggard).applied_index;
+    let fault = Fault { path_contains: Some("checkpoint".into()), ..Fault::once(Op::Rename, FaultError::Enospc) };
+    cluster.hosts[laggard].vfs.fail(fault);
+    cluster.isolate(laggard, false);
+    cluster.tick(30);
+    write(&mut cluster, leader, 10);
+    cluster.tick(100);
+    let published = cluster.published(laggard);
+    assert_eq!((published.awaits_space, published.applied_index), (true, old));
+    assert!(cluster.node(laggard).report().revision > 0);
+    assert_eq!(cluster.value(laggard, "before").as_deref(), Some(&b"1"[..]));
+    cluster.kill(laggard);
+    cluster.start(laggard);
+    converge(&mut cluster, laggard);
 }
 
 /// What one watcher was told.
