@@ -10,7 +10,9 @@ use cetera_testbed::volume::with_own_mounts;
 use cetera_testbed::wait::{eventually, retry, until};
 use cetera_testbed::{Client, Cluster};
 
-use super::{FULL, await_writes, compact, count, deletion, fill, follow, put_keys, start, txn, when_it_fits};
+use super::{
+    FULL, await_finding, await_writes, compact, count, deletion, fill, follow, put_keys, start, txn, when_it_fits,
+};
 use crate::ctl::{Ctl as _, ctl};
 use crate::programs::CETERA;
 
@@ -127,5 +129,28 @@ fn a_huge_lease_expires_and_locks_are_released_on_a_full_disk() {
         }
         compact(&client);
         cluster.iter().for_each(await_writes);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn the_advice_is_to_free_space_when_another_program_has_left_none_for_a_delete() {
+    with_own_mounts(|| {
+        let (volumes, cluster) = start(&[400], &[]);
+        let (member, client) = (&cluster[0], cluster[0].client());
+        (0..20).for_each(|batch| put_keys(&client, "many/", batch, BATCH, 0).unwrap());
+        put_keys(&client, "few/", 0, BATCH, 0).unwrap();
+        volumes[0].fill();
+        await_finding(member, "disk_full");
+
+        client.call::<()>("KV/DeleteRange", &deletion("few/")).unwrap();
+        until("the status to stop advising deletes", || !await_finding(member, "disk_full").contains("delete"));
+        let refusal = client.call::<()>("KV/DeleteRange", &deletion("many/")).unwrap_err().message;
+        assert!(refusal.ends_with("free some first"), "{refusal}");
+
+        volumes[0].release();
+        follow(&refusal, member.address(), "").unwrap();
+        await_writes(member);
+        assert_eq!([count(&client, "many/"), count(&client, "few/")], [0, 0]);
     });
 }
