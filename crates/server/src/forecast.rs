@@ -40,7 +40,6 @@ pub(crate) struct Forecast(Mutex<Estimates>);
 struct Estimates {
     compacts_when_full: bool,
     warnings: Vec<Warning>,
-    free_bytes: Option<u64>,
     /// While the store is filling something, the size of each folder a short while ago.
     baseline: Option<Sizes>,
 }
@@ -51,7 +50,6 @@ impl Forecast {
     pub(crate) fn add_to(&self, report: &mut Report) {
         let estimates = self.lock();
         (report.warnings, report.compacts_when_full) = (estimates.warnings.clone(), estimates.compacts_when_full);
-        report.free_bytes = estimates.free_bytes;
     }
 
     /// Names the prefix that has grown the most recently, or else the largest one. Returns `None` if no
@@ -125,8 +123,6 @@ pub(crate) struct Forecaster {
     retained: u64,
     /// The store's compression ratio at the last sample.
     ratio: f64,
-    /// The free space of the fuller volume at the last sample.
-    free_bytes: Option<u64>,
     /// The next baseline, and the size of the store when it was taken.
     next_baseline: Option<(Sizes, u64)>,
 }
@@ -152,7 +148,6 @@ impl Forecaster {
             allocation: Trend::default(),
             retained: 0,
             ratio: 1.0,
-            free_bytes: None,
             next_baseline: None,
         }
     }
@@ -174,7 +169,6 @@ impl Forecaster {
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();
         let is_filling = !published.alarms.is_empty() || warnings.iter().any(Warning::is_of_keys);
         forecast.lock().warnings = warnings;
-        forecast.lock().free_bytes = self.free_bytes;
         forecast.lock().compacts_when_full = self.history_horizon.is_zero() && !published.is_learner;
         if !is_filling {
             (self.next_baseline, forecast.lock().baseline) = (None, None);
@@ -226,7 +220,6 @@ impl Forecaster {
             self.disks = Default::default();
         }
         let spaces = self.dirs.each_ref().map(|dir| i64::try_from(self.vfs.free_bytes(dir).ok()?).ok());
-        self.free_bytes = spaces.into_iter().flatten().min().map(i64::unsigned_abs);
         let allocated = self.allocation.latest().filter(|_| !is_growing).unwrap_or_else(|| self.count_allocated());
         self.allocation.record(now, allocated);
         let disks = spaces.into_iter().zip(&mut self.disks).filter_map(|(free, trend)| {
@@ -234,8 +227,9 @@ impl Forecaster {
             let holds_log = spaces[0].is_some_and(|of_log| (of_log - free).abs() <= reserve);
             // The trend is that of the used space, which has an unknown offset.
             trend.record(now, -free.saturating_add_unsigned(if holds_log { retained } else { 0 }));
-            let is_nearly_full = (reserve..reserve + self.budget.base as i64).contains(&free);
-            let average = (is_nearly_full && is_growing).then(|| trend.average(-reserve)).flatten();
+            let is_tight = |bytes| u64::try_from(free - reserve).is_ok_and(|it| self.budget.is_nearly_full(it, bytes));
+            let is_nearly_full = is_tight(self.store.latest().map_or(0, i64::unsigned_abs));
+            let average = (is_growing && is_tight(u64::MAX)).then(|| trend.average(-reserve)).flatten();
             let outlook = trend.forecast(-reserve, false).into_iter().chain(average).min_by_key(|it| it.time_left);
             (outlook.is_some() || is_nearly_full).then_some(outlook)
         });

@@ -79,6 +79,7 @@ impl Node {
             compression: Some(CompressionReport::of(&self.format.compression, allows_compression(&self.state))),
             db_bytes: Some(db_bytes(&self.state)),
             quota_bytes: self.config.quota_bytes,
+            free_bytes: self.space.account.measured_free(),
             ..Report::default()
         };
         if let Some(stop) = self.stop() {

@@ -219,7 +219,8 @@ impl LogWriter {
         if let count @ 1.. = std::mem::take(&mut self.unhurried_segments) {
             self.spares = count.clamp(self.spares.saturating_sub(1), SPARES_MAX);
         }
-        let released = self.wal.release_keeping(index, self.spares);
+        let spares = space.spares_max.load(Ordering::Acquire).min(self.spares as u64);
+        let released = self.wal.release_keeping(index, spares as usize);
         let released = released.and_then(|()| self.wal.limit_files(space.files_max.load(Ordering::Acquire)));
         self.find_space(space);
         match released {

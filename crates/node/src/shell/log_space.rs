@@ -29,6 +29,8 @@ pub struct LogSpace {
     pub(super) is_waiting: AtomicBool,
     /// A release removes the spare segments that take the log beyond this many files.
     pub(super) files_max: AtomicU64,
+    /// The most spare segments that a busy log may keep.
+    pub(super) spares_max: AtomicU64,
 }
 
 impl LogSpace {
@@ -41,6 +43,7 @@ impl LogSpace {
             spares: AtomicU64::new(wal.spare_bytes()),
             is_waiting: AtomicBool::new(false),
             files_max: AtomicU64::new(u64::MAX),
+            spares_max: AtomicU64::new(u64::MAX),
         }
     }
 

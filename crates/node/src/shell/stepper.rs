@@ -192,6 +192,7 @@ impl Stepper {
         // Drop the previous state only now, so that freeing its memory does not delay the replies.
         drop(before);
         if let Some(space) = env.log_space() {
+            space.spares_max.store(self.node.account().log_spares_max(), Ordering::Release);
             let files_max = self.node.account().log_files_max();
             if files_max < space.files_max.swap(files_max, Ordering::AcqRel) {
                 effects.release_wal.get_or_insert(0);

@@ -396,10 +396,10 @@ fn queued_writes_share_a_batch_unless_one_overrides_another() {
 
 #[test]
 fn a_log_that_would_write_zeros_keeps_its_segments_for_reuse_if_there_is_space() {
-    for (write_ms, capacity, expected) in [(1_000, 1 << 30, 8..=12), (1, 1 << 30, 2..=2), (1_000, 1 << 19, 2..=2)] {
+    for (write_ms, allowed, expected) in [(1_000, 32, 8..=12), (1, 32, 2..=2), (1_000, 0, 2..=2)] {
         let disk = MemoryVfs::new();
-        disk.set_capacity(capacity);
-        let (mut log, space, mut writes) = small_log(&disk);
+        let (mut log, mut space, mut writes) = small_log(&disk);
+        space.spares_max = std::sync::atomic::AtomicU64::new(allowed);
         for now_ms in (0..100).map(|n| n * write_ms) {
             if let Some(job) = log.write(&mut writes(1), &space, now_ms).prepare {
                 log.install(job.run(|| {}), &space, now_ms).unwrap();
@@ -408,7 +408,7 @@ fn a_log_that_would_write_zeros_keeps_its_segments_for_reuse_if_there_is_space()
         let spares = || disk.list(Path::new("/wal")).unwrap().iter().filter(|name| name.starts_with("spare-")).count();
         log.release(100, &space).unwrap();
         assert!(expected.contains(&spares()), "{} spares at {write_ms} ms per write", spares());
-        disk.set_capacity(1 << 18);
+        space.spares_max = 0.into();
         log.release(0, &space).unwrap();
         assert_eq!(spares(), 2);
     }

@@ -139,6 +139,11 @@ impl Account {
         if self.usage.lacks_space { 0 } else { self.free.saturating_sub(pending) }
     }
 
+    /// Returns the last measurement of the fuller volume.
+    pub(crate) fn measured_free(&self) -> Option<u64> {
+        Some(self.free.min(self.wal_free)).filter(|free| *free < UNLIMITED)
+    }
+
     /// See [`Budget::spare`].
     pub(crate) fn spare(&self) -> u64 {
         if self.owes_checkpoint { 0 } else { self.budget.spare(self.free()) }
@@ -170,6 +175,11 @@ impl Account {
         } else {
             u64::MAX
         }
+    }
+
+    /// See [`Budget::log_spares`].
+    pub(crate) fn log_spares_max(&self) -> u64 {
+        self.budget.log_spares(self.wal_free)
     }
 
     /// Returns whether the write-ahead log cannot grow, and has no room for puts in its files.

@@ -51,6 +51,12 @@ impl Budget {
         spare / limits::FOLLOWING_SPACE_SHARE
     }
 
+    /// Returns whether this much `room` above the reserve deserves a warning. A small volume never has much, which
+    /// matters only to a store that is large for it.
+    pub fn is_nearly_full(&self, room: u64, store_bytes: u64) -> bool {
+        room < store_bytes.saturating_mul(4).clamp(self.base / 3, self.base)
+    }
+
     /// Returns the free space that receiving a snapshot of `bytes` takes. Installing it frees the old store.
     pub fn for_snapshot(&self, bytes: u64) -> u64 {
         bytes.saturating_add(self.grace())
@@ -92,6 +98,11 @@ impl Budget {
     /// lagging members and the entries since the checkpoint, and the next one is prepared half a segment ahead.
     pub(super) fn log_files(&self) -> u64 {
         2 + (self.checkpoint_interval(0) + self.wal_segment / 2).div_ceil(self.wal_segment)
+    }
+
+    /// Returns how many released segments a busy write-ahead log may keep for reuse.
+    pub(super) fn log_spares(&self, free: u64) -> u64 {
+        Self::share(self.spare(free)) / 4 / self.wal_segment.max(1)
     }
 
     /// Returns the most log between checkpoints. Neither the log nor the index may outgrow the `room` for puts.

@@ -52,3 +52,12 @@ fn the_keys_are_not_blamed_for_a_small_share_of_the_growth() {
         assert_eq!(verdict, Some(is_store), "{written_per_second} bytes per second at {ratio}:1, and {new_file}");
     }
 }
+
+#[test]
+fn a_small_volume_is_nearly_full_only_if_the_store_is_large_for_it() {
+    for (free, store, warns) in [(168, 0, false), (168, 30, true), (110, 0, true), (190, 500, false)] {
+        let (_, mut forecaster) = forecaster(free * KB);
+        forecaster.store.record(Duration::ZERO, store * KB as i64);
+        assert_eq!(forecaster.disk_warning(Duration::ZERO, 0, false).is_some(), warns, "{free} free, {store} stored");
+    }
+}

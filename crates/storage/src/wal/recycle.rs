@@ -5,8 +5,6 @@ use super::{PrepareJob, Prepared, Wal, WalError};
 
 /// Maximum number of released segments kept for reuse, unless [`Wal::release_keeping`] asks for more.
 pub const MAX_SPARES: usize = 2;
-/// Further spares may take one part in this many of the free disk space.
-const SPARE_SPACE_SHARE: u64 = 16;
 
 impl Wal {
     /// Recycles or removes the segments that contain only entries at or below `through`, which a durable checkpoint
@@ -18,17 +16,12 @@ impl Wal {
         self.release_keeping(through, MAX_SPARES)
     }
 
-    /// Like [`Wal::release`], but keeps up to `spares` files for reuse if the disk has plenty of space.
-    pub fn release_keeping(&mut self, through: u64, mut spares: usize) -> Result<(), WalError> {
+    /// Like [`Wal::release`], but keeps up to `spares` files for reuse.
+    pub fn release_keeping(&mut self, through: u64, spares: usize) -> Result<(), WalError> {
         if self.failed {
             return Err(WalError::Failed);
         }
-        if spares > MAX_SPARES {
-            let affordable =
-                self.vfs.free_bytes(&self.dir).unwrap_or(0) / SPARE_SPACE_SHARE / self.options.segment_bytes;
-            spares = affordable.min(spares as u64) as usize;
-        }
-        spares = spares.max(MAX_SPARES);
+        let spares = spares.max(MAX_SPARES);
         self.trim_spares(spares)?;
         // The first batch of the next segment carries the last hard state, so it must be durable first.
         while let Some(oldest) = self.segments.front()
