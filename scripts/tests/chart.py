@@ -20,6 +20,8 @@ RUNBOOKS = "docs/operations/alerts.md"
 Object = dict[str, Any]
 
 OWN_CERTIFICATE = "--set=tls.peer.existingSecret=peers"
+OPENSHIFT = "--api-versions=security.openshift.io/v1"
+ADAPT = "global.compatibility.openshift.adaptSecurityContext"
 AWKWARD = 'a: "b" # {{ c }}'
 EVERYTHING: Object = {
     "image": {"repository": "example.com/cetera", "tag": 20260101},
@@ -510,13 +512,11 @@ class Values(unittest.TestCase):
         self.assertCountEqual(ignored, [setting for group in self.EXCEPTIONS.values() for setting in group])
 
     def test_zero_and_false_are_applied(self) -> None:
-        values = "autoCompactionRetention=0,image.tag=0,auth.rbac.rootPassword=0,podLabels.a=false,commonLabels.a=b"
+        values = "autoCompactionRetention=0,podLabels.a=false,commonLabels.a=b"
         objects = render(f"--set={values}")
         (pod,) = pods(objects)
         self.assertEqual(variables(pod)["ETCD_AUTO_COMPACTION_RETENTION"], "0")
-        self.assertEqual(pod["spec"]["containers"][0]["image"], "cetera:0")
         self.assertEqual(pod["metadata"]["labels"]["a"], "false")
-        self.assertEqual(find(objects, "Secret")["data"], {"etcd-root-password": "MA=="})
         self.assertNotIn("WARNING", json.dumps(objects + render(values=EVERYTHING)))
 
     def test_an_overridden_value_is_named(self) -> None:
@@ -530,13 +530,29 @@ class Values(unittest.TestCase):
             annotations = find(render(f"--set={setting}"), "ConfigMap", "cetera-members")["metadata"]["annotations"]
             self.assertIn(f"WARNING: {setting.partition('=')[0]} has no effect", annotations["cetera/warnings"])
 
+    def test_a_value_that_could_stop_an_existing_release_only_warns(self) -> None:
+        unchanged = pods(render())
+        for setting, *flags in (
+            ["podSecurityContext.enabled=false"],
+            ["podSecurityContext.enabled=false", OPENSHIFT],
+            ["securityContext.enabled=false"],
+            [f"{ADAPT}=force"],
+            [f"{ADAPT}=auto", OPENSHIFT],
+            ["image.tag=0"],
+            ["auth.rbac.rootPassword=0"],
+        ):
+            objects = render(f"--set={setting}", *flags)
+            self.assertEqual(pods(objects), unchanged, setting)
+            self.assertIn(f"WARNING: {setting.partition('=')[0]} has no effect", json.dumps(objects))
+
     def test_the_platform_can_assign_the_user(self) -> None:
-        adapt = "--set=global.compatibility.openshift.adaptSecurityContext="
+        ephemeral = "--set=persistence.enabled=false,"
         for *flags, count in (
-            ["--set=podSecurityContext.enabled=false", "0"],
-            [adapt + "force", "0"],
-            [adapt + "auto", "--api-versions=security.openshift.io/v1", "0"],
-            [adapt + "auto", "3"],
+            ['--set-json=podSecurityContext={"runAsUser": null, "runAsGroup": null, "fsGroup": null}', "0"],
+            [f"{ephemeral}podSecurityContext.enabled=false", OPENSHIFT, "0"],
+            [f"{ephemeral}{ADAPT}=auto", OPENSHIFT, "0"],
+            # The image has no user of its own, and runAsNonRoot would reject it.
+            [f"{ephemeral}{ADAPT}=force", "3"],
         ):
             context = pods(render(*flags))[0]["spec"]["securityContext"]
             self.assertEqual(len(context.keys() & {"runAsUser", "runAsGroup", "fsGroup"}), int(count), flags)

@@ -151,7 +151,7 @@ topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# The hooks' pods get these two as well, except for entries that request a sidecar.
+# The hooks' pods get the entries of these two that turn something off, such as sidecar.istio.io/inject: false.
 podAnnotations: {}
 podLabels: {}
 extraEnv: []

@@ -70,10 +70,10 @@ cluster must not depend on this.
   {{- range dig "spec" "template" "spec" "volumes" list $set }}
     {{- if eq .name "peer" }}{{ $_ := set $live "peerSecret" (.secret).secretName }}{{ end }}
   {{- end }}
-  {{- $_ := set $live "podSecurityContext" (dig "spec" "template" "spec" "securityContext" dict $set) }}
+  {{- $_ := set $live "ids" (pick (dig "spec" "template" "spec" "securityContext" dict $set) "runAsUser" "runAsGroup" "fsGroup") }}
   {{- $_ := set $live "isForeign" (not (empty $set)) }}
   {{- range dig "spec" "template" "spec" "containers" list $set }}
-    {{- if eq .name "cetera" }}{{ $_ := set (set $live "isForeign" false) "securityContext" .securityContext }}{{ end }}
+    {{- if eq .name "cetera" }}{{ $_ := set $live "isForeign" false }}{{ end }}
   {{- end }}
   {{- /* These are the accounts and Secrets that the pods need until a rollout has replaced them. */}}
   {{- $_ := set (set $live "accounts" list) "secrets" list }}

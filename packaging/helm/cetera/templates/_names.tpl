@@ -87,7 +87,7 @@ http{{ if .Values.tls.peer.enabled }}s{{ end }}
 {{- $rbac := .Values.auth.rbac | default dict }}
 {{- if .Values.auth.existingSecret }}
   {{- dict "secret" .Values.auth.existingSecret "key" .Values.auth.passwordKey | toYaml }}
-{{- else if and (or $rbac.existingSecret (get $rbac "rootPassword" | include "cetera.text")) (dig "create" true $rbac) }}
+{{- else if and (or $rbac.existingSecret $rbac.rootPassword) (dig "create" true $rbac) }}
   {{- $key := and $rbac.existingSecret $rbac.existingSecretPasswordKey | default "etcd-root-password" }}
   {{- $secret := $rbac.existingSecret | default (include "cetera.fullname" .) }}
   {{- dict "secret" $secret "key" $key "isRendered" (not $rbac.existingSecret) | toYaml }}

@@ -3,7 +3,9 @@
 automountServiceAccountToken: false
 {{- /* A Service named etcd would otherwise add ETCD_* variables. */}}
 enableServiceLinks: false
-securityContext: {{- include "cetera.securityContext" (list . "podSecurityContext") | nindent 2 }}
+{{- $context := omit (.Values.podSecurityContext | default dict) "enabled" }}
+{{- if include "cetera.dropsIDs" . }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end }}
+securityContext: {{- toYaml $context | nindent 2 }}
 {{- with .Values.nodeSelector }}
 nodeSelector: {{- include "cetera.textMap" (list .) | nindent 2 }}
 {{- end }}
@@ -40,28 +42,25 @@ cannot go into the chart's account: OpenShift adds NAME-dockercfg to every accou
 {{- end }}
 
 {{/*
-Returns a security context after applying Bitnami's switches, in YAML. Takes the context and the value's name. The
-switches do not take a running cluster's user away, because another user might be unable to open the volumes.
+Returns a true value if Bitnami's switches remove the pods' user and groups. Earlier charts ignored the switches, so they
+apply only where the platform assigns other IDs, and where it is certain that no volume belongs to the fixed ones.
 */}}
-{{- define "cetera.securityContext" -}}
-{{- $ := first . }}
-{{- $given := get $.Values (last .) | default dict }}
-{{- $context := omit $given "enabled" }}
-{{- if not (include "cetera.keepsUser" .) }}
-  {{- if not (dig "enabled" true $given) }}
-    {{- $context = dict }}
-  {{- else if include "cetera.adaptsToOpenShift" $ }}
-    {{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}
+{{- define "cetera.dropsIDs" -}}
+{{- $isAsked := or (not (dig "enabled" true (.Values.podSecurityContext | default dict))) (include "cetera.adaptsToOpenShift" .) }}
+{{- if and $isAsked (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+  {{- $live := include "cetera.live" . | fromYaml }}
+  {{- $mayOwnData := .Values.persistence.enabled }}
+  {{- if and $mayOwnData $live.selector }}
+    {{- $mayOwnData = $live.ids }}
+  {{- else if and $mayOwnData $live.connected }}
+    {{- /* Volumes outlive an uninstalled release. */}}
+    {{- $mayOwnData = false }}
+    {{- range include "cetera.members" . | fromJsonArray | default (list (print (include "cetera.fullname" .) "-0")) }}
+      {{- $mayOwnData = or $mayOwnData (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (print "data-" .)) }}
+    {{- end }}
   {{- end }}
+  {{- if not $mayOwnData }}true{{ end }}
 {{- end }}
-{{- toYaml $context }}
-{{- end }}
-
-{{- define "cetera.keepsUser" -}}
-{{- $live := include "cetera.live" (first .) | fromYaml }}
-{{- $hadUser := hasKey (get $live (last .) | default dict) "runAsUser" }}
-{{- $hasUser := (get (first .).Values (last .) | default dict).runAsUser | kindIs "invalid" | not }}
-{{- if and $live.bootstrapped $live.persistent $hadUser $hasUser }}true{{ end }}
 {{- end }}
 
 {{- define "cetera.adaptsToOpenShift" -}}
@@ -74,14 +73,14 @@ switches do not take a running cluster's user away, because another user might b
 {{- $host := regexFind "^(localhost|[^/]*[.:][^/]*)/" .Values.image.repository }}
 {{- $registry := (.Values.global).imageRegistry | default $host | default .Values.image.registry }}
 {{- with $registry }}{{ trimSuffix "/" . }}/{{ end }}
-{{- trimPrefix $host .Values.image.repository }}:{{ get .Values.image "tag" | include "cetera.text" | default .Chart.AppVersion }}
+{{- trimPrefix $host .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion | include "cetera.text" }}
 {{- end }}
 
 {{/* Returns the container fields that members and hooks share. */}}
 {{- define "cetera.container" -}}
 image: {{ include "cetera.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext: {{- include "cetera.securityContext" (list . "securityContext") | nindent 2 }}
+securityContext: {{- omit (.Values.securityContext | default dict) "enabled" | toYaml | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 
@@ -142,14 +141,14 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{/*
-Returns the `labels` and `annotations` of such a pod, in YAML. It gets those of the members, which may opt out of a mesh,
-except for requests to inject a sidecar, with which it would never complete.
+Returns the `labels` and `annotations` of such a pod, in YAML. With a sidecar it would never complete, so it gets the
+members' entries that turn something off. Others could make it match their anti-affinity, or name a container it lacks.
 */}}
 {{- define "cetera.commandMetadata" -}}
 {{- $kept := dict "podLabels" dict "podAnnotations" dict }}
 {{- range $name, $map := $kept }}
   {{- range $key, $value := get $.Values $name | default dict }}
-    {{- if not (printf "%s=%v" $key $value | regexMatch "(?i)inject[^=]*=(true|yes|on|enabled|ingress)$|^istio.io/rev=|^dapr.io/") }}
+    {{- if toString $value | regexMatch "(?i)^(false|no?|off|disabled?|none)$" }}
       {{- $_ := set $map $key $value }}
     {{- end }}
   {{- end }}

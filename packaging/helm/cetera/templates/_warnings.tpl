@@ -59,15 +59,18 @@
   (list "networkPolicy.metrics" list ($values.networkPolicy).enabled "that object is disabled")
   (list "networkPolicy.allowExternal" false false "use networkPolicy.clients instead")
   (list "pdb.create" false $values.podDisruptionBudget.enabled "podDisruptionBudget.enabled is false")
+  (list "securityContext.enabled" true false "set its fields to null instead")
 }}
-{{- range list "podSecurityContext" "securityContext" }}
-  {{- if include "cetera.keepsUser" (list $ .) }}
-    {{- $reason := printf "the volumes belong to the current user, so set %s.runAsUser to null to change it anyway" . }}
-    {{- $rows = append $rows (list (print . ".enabled") true false $reason) }}
-    {{- if include "cetera.adaptsToOpenShift" $ }}
-      {{- $_ := set $ignored "global.compatibility.openshift.adaptSecurityContext" $reason }}
-    {{- end }}
+{{- if not (include "cetera.dropsIDs" .) }}
+  {{- $reason := "the volumes may need the pods' IDs; to drop them anyway, set runAsUser, runAsGroup and fsGroup in podSecurityContext to null" }}
+  {{- $rows = append $rows (list "podSecurityContext.enabled" true false $reason) }}
+  {{- if and (include "cetera.adaptsToOpenShift" .) (pick ($values.podSecurityContext | default dict) "runAsUser" "runAsGroup" "fsGroup") }}
+    {{- $_ := set $ignored "global.compatibility.openshift.adaptSecurityContext" $reason }}
   {{- end }}
+{{- end }}
+{{- /* Applying these would change the image of an existing release, or lock its clients out. */}}
+{{- range list "image.tag" "auth.rbac.rootPassword" }}
+  {{- $rows = append $rows (list . "" (ne (include "cetera.value" (list $ .)) "[0]") "the number 0 counts as empty, so quote it") }}
 {{- end }}
 {{- range concat ($values.extraEnvVars | default list) ($values.extraEnv | default list) }}
   {{- $flag := toString .name | trimPrefix "ETCD_" | lower | replace "_" "-" }}
