@@ -121,7 +121,7 @@ fn reason(leader: &Candidate, other: &Candidate, is_pinned: bool, rules: Rules) 
 pub(crate) struct Pin {
     /// The voters that the leader has reached since it was chosen.
     pub(crate) reached: BTreeSet<u64>,
-    /// The previous leader, if it answers no pings, as with etcd. Only its Raft messages show that it still runs.
+    /// The previous leader, if pings showed no link to it, as with etcd. Its Raft messages show that it still runs.
     pub(crate) unpinged_predecessor: Option<u64>,
     /// How much slower it then was than each of the others.
     handicaps_ms: BTreeMap<u64, u64>,

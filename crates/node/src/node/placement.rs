@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use cetera_proto::ceterapb::{DiskStatus, link};
+use cetera_proto::ceterapb::DiskStatus;
 use cetera_proto::raftpb;
 
 use super::Node;
@@ -85,10 +85,12 @@ impl Node {
         self.as_leader.placement = Placement::new(self.group.term(), streak.unwrap_or(0), self.now_ms);
         if streak.is_none() {
             let mut pin = Pin::default();
-            if self.links.to(request.from).state() == link::State::Unknown {
-                pin.unpinged_predecessor = Some(request.from);
-            } else {
+            // Just after this member's restart, the leader's last pong still says that their link is down.
+            let topology = self.topology(|voter| self.links.answers(voter));
+            if topology.reached_by(self.config.member_id).any(|voter| voter == request.from) {
                 pin.reached.insert(request.from);
+            } else {
+                pin.unpinged_predecessor = Some(request.from);
             }
             self.as_leader.placement.pin = Some(pin);
         }

@@ -81,6 +81,18 @@ fn a_manual_transfer_overrides_priorities_until_the_leader_loses_a_link() {
 }
 
 #[test]
+fn a_manual_transfer_to_a_member_that_has_just_restarted_lasts() {
+    let mut cluster = with_priorities([9, 0, 0]);
+    cluster.kill(1);
+    cluster.tick(2);
+    cluster.start(1);
+    cluster.tick(2);
+    cluster.transfer(0, Some(1));
+    cluster.tick(seconds(20));
+    assert_eq!(cluster.leader(), Some(1));
+}
+
+#[test]
 fn an_automatic_transfer_does_not_override_priorities() {
     // Member 9 does not exist.
     for to in [2, 9] {
