@@ -237,4 +237,6 @@ fn transfers_slow_down_under_a_rate_limit() {
     member.ok(&["import", &file]);
     assert_eq!(member.ok(&["export", "/app/"]).matches(r#""key""#).count(), 600);
     assert_eq!(member.ok(&["ls", "/app/"]).lines().count(), 4);
+    member.ok(&["limit", "set", "--client=127.0.0.1", "--writes-per-second=1"]);
+    member.ok(&["lock", "name", "true"]);
 }

@@ -52,7 +52,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             return holder.finish();
         };
         let election = Election::new(&holder.lease, name);
-        let leadership = holder.acquire(election.campaign(proposal)).await?;
+        let leadership = holder.acquire(rpc::pace(|| election.campaign(proposal))).await?;
         holder.hold(leadership.key(), leadership.lost()).await?;
         holder.release(leadership.resign()).await?;
         holder.finish()

@@ -34,7 +34,8 @@ pub(super) struct Holder<'a> {
 
 impl<'a> Holder<'a> {
     pub(super) async fn new(session: &'a Session, subject: &'static Subject, ttl: Duration) -> Result<Self, Exit> {
-        let lease = concurrency::Session::with_ttl(&session.without_timeout(), ttl).await.map_err(rpc::Error::from)?;
+        let client = session.without_timeout();
+        let lease = rpc::pace(|| concurrency::Session::with_ttl(&client, ttl)).await.map_err(rpc::Error::from)?;
         // Until now, signals have their default effect, which also ends the wait for an unreachable server.
         Ok(Holder { session, subject, lease, signals: Signals::catch(&ETCDCTL_SIGNALS)? })
     }

@@ -3,7 +3,7 @@
 use super::CONCURRENCY;
 use super::holder::{Holder, Loss, Subject, Unreleased};
 use crate::cli::{Command, Flag, Invocation, Values, warn_always};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::{ERROR, Exit};
 use crate::job::signals::exit_by;
 use crate::job::{self, Job, exit_text};
@@ -59,7 +59,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     session.block_on(async {
         let mut holder = Holder::new(&session, &LOCK, ttl).await?;
         let mutex = Mutex::new(&holder.lease, name);
-        let guard = holder.acquire(mutex.lock()).await?;
+        let guard = holder.acquire(rpc::pace(|| mutex.lock())).await?;
         if !command.is_empty() {
             return execute(holder, guard, command, flags).await;
         }

@@ -114,10 +114,19 @@ pub(crate) async fn call<R: Request>(client: &Client, request: &R) -> Result<R::
 /// Like [`call`], but waits for as long as a rate limit rejects the request, which then has had no effect. Commands
 /// that need several requests use this, because a rerun would meet the same limit.
 pub(crate) async fn paced<R: Request>(client: &Client, request: &R) -> Result<R::Response, Error> {
+    pace(|| call(client, request)).await
+}
+
+/// Repeats `attempt` for as long as a rate limit rejects it.
+pub(crate) async fn pace<T, E, F>(attempt: impl Fn() -> F) -> Result<T, E>
+where
+    E: Clone + Into<Error>,
+    F: Future<Output = Result<T, E>>,
+{
     let mut pause = PACE_MIN;
     loop {
-        match PACED.scope((), call(client, request)).await {
-            Err(error) if error.0.reason() == Cause::RateLimited => tokio::time::sleep(pause).await,
+        match PACED.scope((), attempt()).await {
+            Err(error) if error.clone().into().0.reason() == Cause::RateLimited => tokio::time::sleep(pause).await,
             result => return result,
         }
         pause = PACE_MAX.min(2 * pause);
@@ -159,7 +168,7 @@ pub(crate) fn watch_error(response: &WatchResponse) -> Option<String> {
 }
 
 /// A failed RPC, displayed as Go's clientv3 displays it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Error(pub(crate) Status);
 
 impl Error {
