@@ -25,7 +25,7 @@ use crate::lock::Lock;
 use crate::maintenance::Maintenance;
 use crate::migration::Migration;
 use crate::permissions::required_permission;
-use crate::service::Service;
+use crate::service::{CallResult, Service};
 use crate::settings::Settings;
 use crate::status::{Code, Error, other};
 use crate::traffic::{self, Traffic};
@@ -196,14 +196,19 @@ impl<N: NodeAccess> RpcServices<N> {
 
     fn request(&mut self, call: Call, body: Bytes) {
         let id = call.id;
-        let progress =
-            match self.authorize(&call).map_err(Status::from).and_then(|()| self.cx.throttle_encoded(&call, &body)) {
-                Ok(()) => with!(self, call.method.service_id, service => service.request(&mut self.cx, call, body)),
-                Err(status) => Err(status),
-            };
+        let progress = match self.authorize(&call) {
+            Ok(()) if self.cx.defer_throttle(&call, &body) => Ok(()),
+            Ok(()) => self.serve(call, body),
+            Err(error) => Err(error.into()),
+        };
         if let Err(status) = progress {
             self.cx.finish(id, status);
         }
+    }
+
+    fn serve(&mut self, call: Call, body: Bytes) -> CallResult {
+        self.cx.throttle_encoded(&call, &body)?;
+        with!(self, call.method.service_id, service => service.request(&mut self.cx, call, body))
     }
 
     fn authorize(&self, call: &Call) -> Result<(), Error> {
@@ -325,10 +330,14 @@ impl<N: NodeAccess> RpcServices<N> {
             (Wait::Maintenance(wait), reply) => self.maintenance.resume(cx, call, wait, reply),
             (Wait::Auth(wait), reply) => auth::resume(cx, call, wait, reply),
             (Wait::Traffic(wait), reply) => traffic::resume(cx, call, wait, reply),
+            (Wait::Throttle(wait), reply) => match cx.resume_throttle(wait, reply) {
+                Ok(Some((call, body))) => self.serve(call, body),
+                waiting => waiting.map(drop),
+            },
             (Wait::Applied(_) | Wait::Background { .. }, reply) => Err(cx.reply_to_status(reply)),
         };
         if let Err(status) = progress {
-            cx.finish(call, status);
+            self.cx.finish(call, status);
         }
     }
 

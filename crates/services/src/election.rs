@@ -19,6 +19,7 @@ use crate::context::internal::CallOutput;
 use crate::context::{Context, decode, decode_of_stream};
 use crate::service::{CallResult, Service};
 use crate::status::{Code, other, unimplemented};
+use crate::throttle;
 use crate::transport::{CallId, Status};
 use crate::wait_queue::{Acquisition, JoinParams, WaitQueue, compare, delete, oldest, prefix_of, put, read};
 
@@ -61,12 +62,14 @@ impl<N: NodeAccess> Service<N> for Election {
                 // If the request has no lease, the key keeps its current lease.
                 let value =
                     PutRequest { key: key.clone(), value, lease, ignore_lease: lease == 0, ..PutRequest::default() };
-                self.start_as_leader(cx, &call, Operation::Proclaim, (&key, rev), put(value));
+                self.start(cx, &call, Operation::Proclaim, MethodId::Txn, &as_leader(&key, rev, put(value)));
             }
             MethodId::Resign => {
                 let ResignRequest { leader } = decode(body)?;
                 let LeaderKey { key, rev, .. } = leader.ok_or_else(missing_leader_key)?;
-                self.start_as_leader(cx, &call, Operation::Resign, (&key, rev), delete(&key));
+                let txn = as_leader(&key, rev, delete(&key));
+                cx.throttle(&call, throttle::Request::Txn(&txn))?;
+                self.start(cx, &call, Operation::Resign, MethodId::Txn, &txn);
             }
             MethodId::Leader => {
                 let LeaderRequest { name } = decode(body)?;
@@ -114,20 +117,6 @@ impl Election {
     /// Returns whether a tick has nothing to do.
     pub(crate) fn is_quiet(&self) -> bool {
         self.queue.is_quiet()
-    }
-
-    /// Runs `does` in a transaction, provided that the key's create revision is still `rev`.
-    fn start_as_leader<N: NodeAccess>(
-        &mut self,
-        cx: &mut Context<N>,
-        call: &Call,
-        operation: Operation,
-        (key, rev): (&Bytes, i64),
-        does: RequestOp,
-    ) {
-        let compare = vec![compare(key, CompareResult::Equal, TargetUnion::CreateRevision(rev))];
-        let txn = TxnRequest { compare, success: vec![does], ..TxnRequest::default() };
-        self.start(cx, call, operation, MethodId::Txn, &txn);
     }
 
     fn start<N: NodeAccess>(
@@ -180,4 +169,10 @@ fn respond<N: NodeAccess>(cx: &mut Context<N>, call: CallId, operation: Operatio
 
 fn missing_leader_key() -> Status {
     other(Code::Unknown, "\"leader\" field must be provided")
+}
+
+/// Builds a transaction that runs `does` only if `key` was created at `rev`.
+fn as_leader(key: &Bytes, rev: i64, does: RequestOp) -> TxnRequest {
+    let compare = vec![compare(key, CompareResult::Equal, TargetUnion::CreateRevision(rev))];
+    TxnRequest { compare, success: vec![does], ..TxnRequest::default() }
 }

@@ -240,7 +240,7 @@ fn time_to_live<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) ->
 
 /// Queues a permission check on the node, which knows the keys of each lease. Returns false if no check is
 /// needed.
-fn check<N: NodeAccess>(
+pub(crate) fn check<N: NodeAccess>(
     cx: &mut Context<N>,
     caller: &Caller,
     ticket: Ticket,

@@ -13,6 +13,7 @@ use crate::context::internal::CallOutput;
 use crate::context::{Context, decode};
 use crate::service::{CallResult, Service};
 use crate::status::unimplemented;
+use crate::throttle;
 use crate::transport::CallId;
 use crate::wait_queue::{JoinParams, WaitQueue, read};
 
@@ -37,9 +38,14 @@ impl<N: NodeAccess> Service<N> for Lock {
             }
             MethodId::Unlock => {
                 let UnlockRequest { key } = decode(body)?;
-                let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() }.encode_to_vec();
-                let internal_call =
-                    cx.call_internal(ServiceId::Lock, MethodId::DeleteRange, &call.caller, [delete.into()]);
+                let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
+                cx.throttle(&call, throttle::Request::Delete(&delete))?;
+                let internal_call = cx.call_internal(
+                    ServiceId::Lock,
+                    MethodId::DeleteRange,
+                    &call.caller,
+                    [delete.encode_to_vec().into()],
+                );
                 self.unlocking.insert(internal_call, call.id);
                 cx.stream(call.id, ServiceId::Lock);
             }

@@ -8,8 +8,11 @@ use std::hash::{BuildHasher as _, Hash};
 
 use bytes::Bytes;
 use cetera_mvcc::View;
+use cetera_node::event::{Event, LeaseAccess, LeaseQuery, Rejection, Reply};
 use cetera_proto::etcdserverpb::request_op::Request as Op;
-use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
+use cetera_proto::etcdserverpb::{
+    CompactionRequest, DeleteRangeRequest, LeaseRevokeRequest, RangeRequest, RequestOp, TxnRequest,
+};
 use cetera_proto::services::MethodId;
 use cetera_state::auth::Requirement;
 use cetera_state::{is_read_only, predict_branch, quota};
@@ -17,9 +20,12 @@ use foldhash::fast::FixedState;
 
 use crate::access::NodeAccess;
 use crate::calls::Call;
-use crate::context::Context;
-use crate::raw;
+use crate::calls::wait::throttle::Wait;
+use crate::context::{Context, decode};
+use crate::lease;
+use crate::raw::{self, RawTxn};
 use crate::service::CallResult;
+use crate::transport::Status;
 use crate::usage::{Access, Cost};
 
 /// The keys that `etcdctl endpoint health` and, by default, a Kubernetes API server read.
@@ -32,7 +38,7 @@ const COMPACTOR_VALUE_BYTES_MAX: usize = 20;
 /// The most data that is compared to find out whether a transaction deletes a key.
 const COMPARED_BYTES_MAX: u64 = 64 << 10;
 
-/// A request of the KV service.
+/// A request of the KV service, or the one that Unlock or Resign makes.
 #[derive(Copy, Clone)]
 pub(crate) enum Request<'a> {
     Range(&'a RangeRequest),
@@ -48,8 +54,58 @@ impl<N: NodeAccess> Context<N> {
         self.meter.admit(call.id, &self.published, || Some((self.cost(call, request)?, self.node.now_ms())))
     }
 
-    /// Does the same for the other services, and notes the request's key. Requests that renew or release something,
-    /// check the health or administer the cluster are free.
+    /// Suspends a request that may free something that the published state does not show: a lease, or a key that
+    /// another member has just acknowledged. Returns whether it did; [`Context::resume_throttle`] then continues.
+    pub(crate) fn defer_throttle(&mut self, call: &Call, body: &Bytes) -> bool {
+        use MethodId as M;
+        let method = call.method.id;
+        if !self.published.usage_limits.has_clients()
+            || !matches!(method, M::LeaseRevoke | M::DeleteRange | M::Txn | M::Compact | M::Unlock | M::Resign)
+        {
+            return false;
+        }
+        let Some(may_write) = self.meter.may_write(call.id, &self.published, self.node.now_ms()) else { return false };
+        let pending = || Box::new((call.clone(), body.clone()));
+        if method == M::LeaseRevoke {
+            let Ok(LeaseRevokeRequest { id: lease }) = decode(body.clone()) else { return false };
+            self.node.send(Event::Lease(self.ticket(call.id), LeaseQuery::TimeToLive { lease, keys: false }));
+            self.wait(call.id, Wait::Lease(lease, pending()));
+            return true;
+        }
+        let needs_view = !may_write && (method != M::Txn || only_deletes(body));
+        if needs_view {
+            self.confirm(call.id, Wait::View(pending()));
+        }
+        needs_view
+    }
+
+    /// Returns a suspended request once its service may have it.
+    pub(crate) fn resume_throttle(&mut self, wait: Wait, reply: Reply) -> Result<Option<(Call, Bytes)>, Status> {
+        let (lease, pending, frees) = match (wait, reply) {
+            (Wait::View(pending), Reply::Read) => return Ok(Some(*pending)),
+            (Wait::Lease(lease, pending), Reply::TimeToLive { granted, .. }) => {
+                let (call, ticket) = (pending.0.id, self.ticket(pending.0.id));
+                // Revoking needs the same permission as renewing.
+                if granted > 0 && lease::check(self, &pending.0.caller, ticket, LeaseAccess::Renew(lease))? {
+                    self.wait(call, Wait::Lease(lease, pending));
+                    return Ok(None);
+                }
+                (lease, pending, granted > 0)
+            }
+            (Wait::Lease(lease, pending), Reply::Checked(checked)) => (lease, pending, checked.is_ok()),
+            // A change of leader must not fail a revocation that has not been proposed.
+            (Wait::Lease(lease, pending), Reply::Rejected(Rejection::NotPrimaryLessor)) => (lease, pending, true),
+            (_, reply) => return Err(self.reply_to_status(reply)),
+        };
+        // The index distinguishes a lease that is granted again with the same ID.
+        let release = Cost::Release(id_of(("lease", lease, self.published.applied_index)));
+        let cost = if frees { release } else { Cost::New(Access::Write) };
+        self.meter.admit(pending.0.id, &self.published, || Some((cost, self.node.now_ms())))?;
+        Ok(Some(*pending))
+    }
+
+    /// Counts a request of another service that starts new work, and notes its key. Requests that renew a lease, check
+    /// the health or administer the cluster are free.
     pub(crate) fn throttle_encoded(&mut self, call: &Call, body: &Bytes) -> CallResult {
         use MethodId as M;
         let (access, has_key) = match call.method.id {
@@ -96,6 +152,16 @@ impl<N: NodeAccess> Context<N> {
         };
         cost.or(Some(Cost::New(Access::Write)))
     }
+}
+
+/// Returns whether an encoded transaction has deletes and no puts.
+fn only_deletes(txn: &Bytes) -> bool {
+    let (mut deletes, mut puts) = (false, false);
+    RawTxn::new(txn.clone()).leaves(&mut |_, op| {
+        deletes |= matches!(op, Op::RequestDeleteRange(_));
+        puts |= matches!(op, Op::RequestPut(_));
+    });
+    deletes && !puts
 }
 
 fn of_range(view: &View, range: &RangeRequest) -> Option<Cost> {

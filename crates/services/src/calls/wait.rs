@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 pub(crate) mod kv;
 pub(crate) mod lease;
 pub(crate) mod maintenance;
+pub(crate) mod throttle;
 pub(crate) mod traffic;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub(crate) enum Wait {
     Maintenance(maintenance::Wait),
     Auth(auth::Wait),
     Traffic(traffic::Wait),
+    Throttle(throttle::Wait),
 }
 
 /// Implements the conversion from each service's continuation to its variant.
@@ -44,4 +46,4 @@ macro_rules! from_service_waits {
 }
 
 from_service_waits!(kv => Kv, lease => Lease, cluster => Cluster, maintenance => Maintenance);
-from_service_waits!(auth => Auth, traffic => Traffic);
+from_service_waits!(auth => Auth, traffic => Traffic, throttle => Throttle);

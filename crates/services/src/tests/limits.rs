@@ -2,11 +2,14 @@
 
 use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::{Limit, LimitRemoveRequest, LimitSetRequest, LimitSetResponse};
+use cetera_proto::v3electionpb::{LeaderKey, ResignRequest};
+use cetera_proto::v3lockpb::UnlockRequest;
 use cetera_state::version::ALLOWANCE_FEATURE_LEVEL;
 
 use super::*;
 use crate::status::Code;
 
+const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 const SET: &str = "/ceterapb.Traffic/LimitSet";
 
 fn rates(client: &str, rate: i64) -> LimitSetRequest {
@@ -72,6 +75,35 @@ fn health_checks_and_freeing_space_pass_but_are_no_way_around_a_rate() {
         assert_eq!(admitted(harness, DELETE, &delete("b")), count);
         assert_eq!(admitted(harness, COMPACT, &CompactionRequest { revision: 3, physical: false }), count);
     }
+}
+
+#[test]
+fn a_release_passes_only_if_it_frees_something() {
+    let harness = &mut Harness::new();
+    harness.put("leader", "");
+    harness.put("lock", "");
+    harness.ok::<LimitSetResponse>(SET, &rates("192.0.2.7", 1));
+    for (rev, count) in [(9, 0), (2, 1), (2, 0)] {
+        let leader = Some(LeaderKey { key: "leader".into(), rev, ..Default::default() });
+        assert_eq!(admitted(harness, "/v3electionpb.Election/Resign", &ResignRequest { leader }), count);
+    }
+    for count in [1, 0] {
+        assert_eq!(admitted(harness, "/v3lockpb.Lock/Unlock", &UnlockRequest { key: "lock".into() }), count);
+    }
+    for _ in 0..2 {
+        harness.ok::<LeaseGrantResponse>(GRANT, &LeaseGrantRequest { id: 7, ttl: 60 });
+        assert_eq!([(); 2].map(|()| admitted(harness, REVOKE, &LeaseRevokeRequest { id: 7 })), [1, 0]);
+    }
+}
+
+#[test]
+fn a_lagging_member_does_not_reject_the_release_of_a_new_key() {
+    let harness = &mut Harness::new();
+    harness.ok::<LimitSetResponse>(SET, &rates("192.0.2.7", 1));
+    let before = harness.node.published();
+    harness.put("lock", "");
+    harness.node.0.borrow_mut().published = before;
+    assert_eq!(admitted(harness, DELETE, &DeleteRangeRequest { key: "lock".into(), ..Default::default() }), 1);
 }
 
 #[test]

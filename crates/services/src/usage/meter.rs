@@ -227,6 +227,13 @@ impl Meter {
         taken.map_err(|limit| self.usage.reject(published, limit, resource))
     }
 
+    /// Returns whether the client of an RPC could write now, or `None` if its writes are not limited.
+    pub(crate) fn may_write(&self, call: CallId, published: &Published, now_ms: u64) -> Option<bool> {
+        let limits = self.calls.get(&call)?.client.names().filter_map(|name| published.usage_limits.of_client(name));
+        let rated = limits.filter(|limit| limit.writes_per_second > 0);
+        rated.map(|limit| lock(&self.usage.rates).has_write_token(limit, now_ms)).min()
+    }
+
     /// Counts the watches that `changes` reports as begun (1) or ended (-1).
     pub(crate) fn count_watches(&self, changes: impl FnOnce(&mut CountWatch<'_>)) {
         let mut watches = None;

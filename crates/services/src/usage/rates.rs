@@ -166,6 +166,10 @@ impl Rates {
         Ok(())
     }
 
+    pub(super) fn has_write_token(&mut self, limit: &Limit, now_ms: u64) -> bool {
+        self.states.get_mut(&id_of(limit)).is_none_or(|state| state.writes.refill(limit.writes_per_second, now_ms))
+    }
+
     pub(super) fn count_rejection(&mut self, all: &Arc<UsageLimits>, limit: &Limit) {
         self.prune(all);
         self.states.entry(id_of(limit)).or_default().rejected += 1;
