@@ -145,3 +145,14 @@ async fn a_snapshot_with_a_wrong_checksum_is_not_saved() {
     assert_eq!(std::fs::read_dir(directory.path()).expect("a directory").count(), 0);
     server.abort();
 }
+
+#[tokio::test]
+async fn a_partly_read_snapshot_does_not_replace_a_file() -> Result<(), Error> {
+    let (server, file) = (cetera_testing::Server::start().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&file, "backup").unwrap();
+    let mut snapshot = Client::new(server.endpoint())?.member_at(server.endpoint())?.snapshot().await?;
+    snapshot.try_next().await?;
+    assert!(matches!(snapshot.save(&file).await, Err(Error::Invalid(_))));
+    assert_eq!(std::fs::read(&file).unwrap(), b"backup");
+    Ok(())
+}

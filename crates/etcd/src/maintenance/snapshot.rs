@@ -93,7 +93,7 @@ impl Snapshot {
     /// # Errors
     ///
     /// Returns [`Error::File`] if the file cannot be written, or [`Error::DamagedSnapshot`] if the checksum does not
-    /// match.
+    /// match. Returns [`Error::Invalid`] if you have already read from the stream.
     ///
     /// # Cancel safety
     ///
@@ -118,6 +118,9 @@ impl Snapshot {
     /// This method is not cancel safe. Dropping its future abandons the download. A regular file is replaced only by a
     /// complete snapshot.
     pub async fn save_with(mut self, path: impl AsRef<Path>, on_progress: impl FnMut(&Snapshot)) -> Result<(), Error> {
+        if self.first.is_none() {
+            return Err(Error::Invalid("cannot save a snapshot that was already read; request a new one".to_owned()));
+        }
         let path = path.as_ref().to_path_buf();
         let (chunks, waiting) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let writing = tokio::task::spawn_blocking(move || match Destination::of(&path) {
@@ -225,7 +228,9 @@ struct PartLock(PathBuf);
 
 impl PartLock {
     fn acquire(part: &Path) -> PartLock {
-        let part = part.to_path_buf();
+        // Two attempts may spell the directory differently.
+        let resolve = || Some(Path::new(".").join(part).parent()?.canonicalize().ok()?.join(part.file_name()?));
+        let part = resolve().unwrap_or_else(|| part.to_path_buf());
         let parts = PART_RELEASED.wait_while(lock(&PARTS_IN_USE), |parts| parts.contains(&part));
         parts.unwrap_or_else(PoisonError::into_inner).push(part.clone());
         PartLock(part)
@@ -301,6 +306,31 @@ fn rename_durably(part: &Path, path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::thread;
+    use std::time::Duration;
+
+    #[test]
+    fn a_canceled_save_does_not_touch_the_file_of_the_next_one() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("sub")).unwrap();
+        let start = |name: &str, data: &'static str| {
+            let (path, (chunks, waiting)) = (dir.path().join(name), mpsc::channel(2));
+            chunks.blocking_send(Chunk::Next(data.into())).unwrap();
+            (chunks, thread::spawn(move || write(&path, waiting)))
+        };
+        let (canceled, first) = start("db", "old");
+        while !dir.path().join("db.part").exists() {
+            thread::yield_now();
+        }
+        let (chunks, second) = start("sub/../db", "new");
+        // A writer that does not wait opens the file during this time.
+        thread::sleep(Duration::from_millis(100));
+        drop(canceled);
+        first.join().unwrap().unwrap_err();
+        chunks.blocking_send(Chunk::Complete).unwrap();
+        second.join().unwrap().unwrap();
+        assert_eq!(fs::read(dir.path().join("db")).unwrap(), b"new");
+    }
 
     #[test]
     fn the_checksum_is_verified_for_any_chunk_size() {
