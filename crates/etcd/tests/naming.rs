@@ -129,3 +129,39 @@ async fn a_tonic_channel_follows_the_registered_instances() {
     };
     until("the first has no turn any more", only_the_second).await;
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_tonic_channel_raises_no_sigpipe() {
+    use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+    thread_local!(static IS_RAISED: AtomicBool = const { AtomicBool::new(false) });
+    extern "C" fn record(_: i32) {
+        IS_RAISED.with(|it| it.store(true, Relaxed));
+    }
+    // SAFETY: The handler only sets a flag. To other tests, it is the same as ignoring the signal.
+    unsafe { libc::signal(libc::SIGPIPE, record as *const () as libc::sighandler_t) };
+    let (registry, instance) = (Server::start().unwrap(), Server::start().unwrap());
+    let (service, gate) = (Client::new(registry.endpoint()).unwrap().service("s"), Gate::to(instance.endpoint()).await);
+    service.add(gate.endpoint.as_str()).await.unwrap();
+    let channel = service.channel();
+    who_answers(&channel).await.unwrap();
+
+    // The gate runs on this thread, so the channel writes before it sees the end of its connection.
+    let port = gate.endpoint.parse::<std::net::SocketAddr>().unwrap().port();
+    for entry in std::fs::read_dir("/proc/self/fd").unwrap() {
+        let descriptor = entry.unwrap().file_name().to_str().unwrap().parse().unwrap();
+        // SAFETY: The call writes at most `len` bytes. Only the channel connects to the gate.
+        unsafe {
+            let (mut peer, mut len) = (std::mem::zeroed::<libc::sockaddr_in>(), size_of::<libc::sockaddr_in>() as u32);
+            libc::getpeername(descriptor, (&raw mut peer).cast(), &raw mut len);
+            if (i32::from(peer.sin_family), u16::from_be(peer.sin_port)) == (libc::AF_INET, port) {
+                libc::shutdown(descriptor, libc::SHUT_WR);
+            }
+        }
+    }
+    until("the channel reconnects", async || who_answers(&channel).await.is_some()).await;
+    assert!(!IS_RAISED.with(|it| it.load(Relaxed)));
+    // SAFETY: The signal has a handler.
+    unsafe { libc::raise(libc::SIGPIPE) };
+    assert!(IS_RAISED.with(|it| it.load(Relaxed)), "the program still receives its own signals");
+}

@@ -1,6 +1,7 @@
 //! Creates `tonic` channels that balance requests across the instances of a service.
 
 mod monitor;
+mod sigpipe;
 
 use super::{Instance, Service, ServiceChange, ServiceChanges};
 use crate::time::sleep;
@@ -36,8 +37,8 @@ impl Service {
     /// # }
     /// ```
     ///
-    /// Addresses without a scheme use `http://`. `tonic` opens the channel's sockets. Unlike the client's, they rely on
-    /// SIGPIPE being ignored, which is Rust's default.
+    /// Addresses without a scheme use `http://`. On Linux and macOS, the channel never kills the process with SIGPIPE.
+    /// If you restore that signal's default action, do so before you create the channel.
     pub fn channel(&self) -> Channel {
         self.channel_with(|instance| {
             let address = &instance.address;
@@ -49,6 +50,8 @@ impl Service {
     /// Works like [`Service::channel`], but builds each endpoint with a closure.
     ///
     /// Use this to configure TLS, or timeouts for instances that hang. Return `None` to skip an instance.
+    ///
+    /// In a Linux program that does not ignore SIGPIPE, the channel replaces the endpoint's executor with Tokio's.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -62,7 +65,7 @@ impl Service {
     /// # }
     /// ```
     pub fn channel_with(&self, endpoint: impl FnMut(&Instance) -> Option<Endpoint> + Send + 'static) -> Channel {
-        let (channel, instances) = Channel::balance_channel(MAX_WAITING_CHANGES);
+        let (channel, instances) = Channel::balance_channel_with_executor(MAX_WAITING_CHANGES, sigpipe::Executor);
         tokio::spawn(feed(self.changes(), instances, endpoint));
         channel
     }
@@ -74,6 +77,7 @@ async fn feed(
     channel: Sender<Change<u64, Endpoint>>,
     mut endpoint: impl FnMut(&Instance) -> Option<Endpoint>,
 ) {
+    let protect = |it: Endpoint| if sigpipe::is_delivered() { it.executor(sigpipe::Executor) } else { it };
     let health_changed = Arc::new(Notify::new());
     let mut monitors: HashMap<String, Monitor> = HashMap::new();
     let mut offered = HashSet::new();
@@ -82,7 +86,7 @@ async fn feed(
             () = channel.closed() => return,
             () = health_changed.notified() => {}
             change = changes.try_next() => match change {
-                Ok(Some(ServiceChange::Insert(instance))) => match endpoint(&instance) {
+                Ok(Some(ServiceChange::Insert(instance))) => match endpoint(&instance).map(protect) {
                     Some(endpoint) => drop(monitors.insert(instance.id, Monitor::start(endpoint, &health_changed))),
                     None => drop(monitors.remove(&instance.id)),
                 },

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tonic::transport::Endpoint;
 use tracing::{info, warn};
 
+use super::sigpipe::suppressed;
 use crate::time::{sleep, timeout};
 use crate::transport::balancer::lock;
 
@@ -41,7 +42,7 @@ impl Monitor {
     /// Starts connecting to `endpoint`. Notifies `changed` when its health changes.
     pub(super) fn start(endpoint: Endpoint, changed: &Arc<Notify>) -> Monitor {
         let (health, mut task) = (Arc::new(Mutex::new(Health::Unknown)), JoinSet::new());
-        task.spawn(run(endpoint.clone(), Arc::clone(&health), Arc::clone(changed)));
+        task.spawn(suppressed(run(endpoint.clone(), Arc::clone(&health), Arc::clone(changed))));
         Monitor { endpoint, health, _task: task }
     }
 
@@ -92,7 +93,7 @@ impl hyper::rt::Executor<Task> for Tracker {
     fn execute(&self, task: Task) {
         let closed = Arc::clone(&self.0);
         tokio::spawn(async move {
-            task.await;
+            suppressed(task).await;
             closed.notify_one();
         });
     }
