@@ -22,6 +22,8 @@ on_both_servers!(
     renewals_follow_the_endpoints,
     #[ignore = "slow: run ./scripts/test --all"]
     renewals_need_no_new_connection,
+    #[ignore = "slow: run ./scripts/test --all"]
+    renewals_survive_a_stall_of_all_their_connections,
     a_failed_renewal_is_reported_to_the_callback,
 );
 
@@ -136,4 +138,16 @@ async fn renewals_need_no_new_connection(kind: Implementation) -> Outcome {
     client.set_endpoints([&*relay.endpoint, cluster[0].address()])?;
     thread::scope(|scope| drop(scope.spawn(|| outlive_ttl(lock.session().lease()).wait())));
     Ok(lock.unlock().await?)
+}
+
+async fn renewals_survive_a_stall_of_all_their_connections(kind: Implementation) -> Outcome {
+    let (cluster, _) = start(kind, 1).await?;
+    let relays = [Relay::to(cluster[0].address()).await?, Relay::to(cluster[0].address()).await?];
+    let lease = Client::new([&*relays[0].endpoint, &*relays[1].endpoint])?.lease(2 * TTL).await?;
+    let mut renewals = lease.renewals();
+    for _ in 0..3 {
+        renewals.next().await.ok_or("the lease was lost")?;
+        relays.iter().for_each(|relay| relay.stall_later_connections());
+    }
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Provides a TCP relay that counts bytes, and can delay, cut or refuse connections.
+//! Provides a TCP relay that counts bytes, and can delay, stall, cut or refuse connections.
 
 use std::io;
 use std::sync::Arc;
@@ -17,6 +17,8 @@ pub(crate) struct Relay {
     delay_ms: AtomicU64,
     is_refusing: AtomicBool,
     cuts: Notify,
+    stalls: Notify,
+    connections: AtomicU64,
 }
 
 impl Relay {
@@ -53,7 +55,13 @@ impl Relay {
         self.cuts.notify_waiters();
     }
 
+    /// Silently stops relaying on every open connection except the first.
+    pub(crate) fn stall_later_connections(&self) {
+        self.stalls.notify_waiters();
+    }
+
     async fn serve(self: Arc<Relay>, mut client: TcpStream, server: String) -> io::Result<()> {
+        let is_later = self.connections.fetch_add(1, Relaxed) > 0;
         let mut server = TcpStream::connect(server).await?;
         client.set_nodelay(true).and(server.set_nodelay(true))?;
         let (client, server) = (client.split(), server.split());
@@ -61,6 +69,7 @@ impl Relay {
             ended = self.copy(client.0, server.1) => ended,
             ended = self.copy(server.0, client.1) => ended,
             () = self.cuts.notified() => Ok(()),
+            () = self.stalls.notified(), if is_later => std::future::pending().await,
         }
     }
 

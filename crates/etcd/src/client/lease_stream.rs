@@ -33,6 +33,8 @@ use tracing::{debug, warn};
 const RESPONSE_TIMEOUT: (Duration, Duration) = (Duration::from_millis(300), Duration::from_secs(3));
 /// The maximum number of times that the response timeout doubles.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
+/// After this many failed streams, every second one uses a connection of the application.
+const FAILURES_BEFORE_BORROWING: u32 = 2;
 /// Renewals that are due within this window are sent together to reduce wakeups.
 const BATCH_WINDOW: Duration = Duration::from_millis(250);
 /// The bounds of the exponential backoff for reopening the stream.
@@ -184,6 +186,8 @@ struct KeepAliveTask {
     token: Token,
     /// The number of consecutive streams that were abandoned after a response timeout.
     timeouts: u32,
+    /// The number of streams that have failed, for any reason, since the last renewal.
+    failures: u32,
     /// The ID of the newest connection that has carried the stream.
     newest_connection: Option<u64>,
     /// The renewals that are being repeated on their own streams.
@@ -214,6 +218,7 @@ impl KeepAliveTask {
             timers: BTreeSet::new(),
             token: Token::default(),
             timeouts: 0,
+            failures: 0,
             newest_connection: None,
             repeats: JoinSet::new(),
         }
@@ -232,6 +237,7 @@ impl KeepAliveTask {
             let started = Instant::now();
             let Err(status) = self.serve(&mut choice).await else { continue };
             debug!(%status, "lease keep-alive stream failed");
+            self.failures = self.failures.saturating_add(1);
             let (client, token) = (self.client.clone(), self.token.clone());
             let Some(should_retry) = self.while_disconnected(client.should_reopen(&status, &token, &mut choice)).await
             else {
@@ -297,6 +303,8 @@ impl KeepAliveTask {
     async fn serve(&mut self, choice: &mut Choice) -> Result<(), Status> {
         let client = self.client.clone();
         let chosen = match *choice {
+            // One fault can affect all of this thread's connections, and the TTL may be too short to try each.
+            Choice::Not(id) if self.failures >= FAILURES_BEFORE_BORROWING => Choice::Alternate(id),
             Choice::Not(id) if self.timeouts > 0 => Choice::Avoid(id),
             choice => choice,
         };
@@ -309,8 +317,13 @@ impl KeepAliveTask {
         let Some(opened) = self.while_disconnected(open).await else { return Ok(()) };
         let (token, mut requests, mut responses) = opened?;
         self.token = token;
-        *choice = Choice::Not(responses.connection().id);
-        self.resume_on(responses.connection().id);
+        let id = responses.connection().id;
+        if self.failures == FAILURES_BEFORE_BORROWING && client.core.balancer.is_borrowed(id) {
+            // The application's runtime may be blocked, so leave time for another attempt.
+            self.timeouts = 0;
+        }
+        *choice = Choice::Not(id);
+        self.resume_on(id);
         while let Some(&(at, _)) = self.timers.first() {
             tokio::select! {
                 response = responses.message() => {
@@ -441,7 +454,7 @@ impl KeepAliveTask {
         // Ignore responses for unregistered leases, and duplicates.
         let Some(lease) = self.leases.get_mut(&id) else { return };
         let Some(sent_at) = lease.sent_at.take() else { return };
-        self.timeouts = 0;
+        (self.timeouts, self.failures) = (0, 0);
         let ttl = duration(ttl);
         self.timers.remove(&(lease.deadline, id));
         lease.expires_at = sent_at + ttl;

@@ -33,6 +33,8 @@ pub(crate) enum Choice {
     Not(u64),
     /// Like `Not`, but a [twin](Balancer::twin) rather borrows a connection than uses this one again.
     Avoid(u64),
+    /// Like `Avoid`, but a twin also prefers borrowing to its other connections, unless this one was borrowed.
+    Alternate(u64),
     /// This connection, if it is still established.
     This(u64),
 }
@@ -160,15 +162,20 @@ impl Balancer {
         }
         let first = self.next.fetch_add(1, Ordering::Relaxed);
         let nth = |offset: usize| &ready[first.wrapping_add(offset) % ready.len()];
-        let is_excluded = |c: &Connection| matches!(choice, Choice::Not(id) | Choice::Avoid(id) if id == c.id);
+        let is_excluded = |c: &Connection| matches!(choice, Choice::Not(id) | Choice::Avoid(id) | Choice::Alternate(id) if id == c.id);
         let usable = (0..ready.len()).map(nth).filter(|c| !c.is_draining());
         let own = Arc::clone(usable.min_by_key(|c| (is_excluded(c), c.health.is_stalled()))?);
         drop(ready);
-        if matches!(choice, Choice::Avoid(id) if id == own.id) {
-            self.borrowed(choice).or(Some(own))
-        } else {
-            Some(own)
-        }
+        let borrows = match choice {
+            Choice::Avoid(id) => id == own.id,
+            Choice::Alternate(id) => !self.is_borrowed(id),
+            Choice::Any | Choice::Not(_) | Choice::This(_) => false,
+        };
+        if borrows { self.borrowed(choice).or(Some(own)) } else { Some(own) }
+    }
+
+    pub(crate) fn is_borrowed(&self, id: u64) -> bool {
+        self.lender.upgrade().is_some_and(|lender| lender.connections().iter().any(|c| c.id == id))
     }
 
     fn borrowed(&self, choice: Choice) -> Option<Arc<Connection>> {
