@@ -46,11 +46,20 @@ async fn a_fence_stays_false_when_a_restore_repeats_its_revision(kind: Implement
     let mutex = client.mutex("lock").with_ttl(HOUR);
     mutex.lock().await?.unlock().await?;
     save_snapshot(&cluster);
+    let mut fences = Vec::new();
+    for _ in 0..3 {
+        let guard = mutex.lock().await?;
+        fences.push(guard.is_owner());
+        guard.unlock().await?;
+    }
     let first = mutex.lock().await?;
+    fences.push(first.is_owner());
     restore_snapshot(kind, &cluster, &[]).await?;
     first.lost().await;
     let second = mutex.lock().await?;
-    assert!(!client.txn().when(first.is_owner()).await?.succeeded);
+    for fence in fences {
+        assert!(!client.txn().when(fence).await?.succeeded);
+    }
     Ok(second.unlock().await?)
 }
 

@@ -8,7 +8,7 @@
 //! **Invariant**: a key is deleted only if no [`Tenure`] holds or is acquiring it, and the session has released a key
 //! of the same recipe that was at least as new. Keys that the application attached to the lease are never touched.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::mem;
 use std::sync::{Arc, Mutex};
@@ -32,6 +32,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The ledger remembers at least this many recipes, and at most twice as many, which takes about 7 MB.
 const MAX_RECIPES: usize = 100_000;
+/// The number of released keys whose revisions the session avoids after a restore. Each can cost two writes.
+const MAX_RECENT: usize = 256;
 /// Separates a unique name from the tag of its session.
 const TAG_SEPARATOR: u8 = b'.';
 
@@ -51,6 +53,8 @@ struct Entries {
     /// The releases by [`Ledger::recipe`]. When this map is full, it replaces `released_earlier`.
     released: HashMap<u64, Released>,
     released_earlier: HashMap<u64, Released>,
+    /// The recipes and creation revisions of the latest releases.
+    recent: VecDeque<(u64, i64)>,
     /// Whether a tenure has ended since the last sweep.
     is_dirty: bool,
 }
@@ -73,6 +77,8 @@ impl Entries {
     }
 
     fn release(&mut self, recipe: u64, created: i64, in_doubt: bool) {
+        self.recent.truncate(MAX_RECENT - 1);
+        self.recent.push_front((recipe, created));
         let created = self.released(recipe).unwrap_or_default().created.max(created);
         if self.released.len() >= MAX_RECIPES {
             self.released_earlier = mem::take(&mut self.released);
@@ -191,10 +197,12 @@ impl Tenure {
         lock(&self.ledger.entries).was_released(self.ledger.recipe(&self.id.0), created)
     }
 
-    /// Returns `true` if a new key has the revision of the session's last one, which a restore makes possible. The
+    /// Returns `true` if a new key has the revision of a recently released one, which a restore makes possible. The
     /// earlier guard's condition would hold for it.
     pub(super) fn repeats(&self, created: i64) -> bool {
-        lock(&self.ledger.entries).released(self.ledger.recipe(&self.id.0)).is_some_and(|last| last.created == created)
+        let (entries, recipe) = (lock(&self.ledger.entries), self.ledger.recipe(&self.id.0));
+        let highest = entries.released(recipe).unwrap_or_default().created;
+        created == highest || created < highest && entries.recent.contains(&(recipe, created))
     }
 
     /// Records the creation revision of the key.
