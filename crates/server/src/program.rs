@@ -24,6 +24,8 @@ use crate::bootstrap::Machine;
 use crate::kubernetes::Pod;
 use crate::member::{Host, Member, MemberEvent, Restart};
 
+/// More threads than a failed startup frees when it stops them.
+const STARTUP_THREADS: usize = 24;
 const HELP_HINT: &str = "Run `cetera --help` for an overview, or `cetera --help-all` to list all flags.\n";
 
 /// Runs the server with the arguments that follow the program name.
@@ -141,7 +143,7 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
             // A hint gets its own field, so that `error` stays identical to etcd's.
             match error.split_once("\nHint: ") {
                 Some((error, hint)) => log::fatal!("server failed", "error" = error, "hint" = hint),
-                None if error.ends_with(&std::io::Error::from_raw_os_error(libc::EAGAIN).to_string()) => {
+                None if !can_start_threads(STARTUP_THREADS) => {
                     let hint = "a thread may have failed to start; check ulimit -u and the pids limit";
                     log::fatal!("server failed", "error" = error, "hint" = hint);
                 }
@@ -150,6 +152,12 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
             1
         }
     }
+}
+
+/// Returns whether the process's limits allow `count` more threads at once.
+fn can_start_threads(count: usize) -> bool {
+    let start = || std::thread::Builder::new().spawn(move || can_start_threads(count - 1));
+    count == 0 || start().is_ok_and(|thread| thread.join().unwrap_or(false))
 }
 
 fn serve(mut config: Config) -> Result<(), String> {

@@ -168,7 +168,7 @@ impl Check {
         let (cause, advice) = error.message.rsplit_once("; ").unwrap_or((&error.message, ""));
         let (advice, status) = advice.split_at(advice.find(" (HTTP ").unwrap_or(advice.len()));
         let remedy = match (error.kind, self.is_s3) {
-            (Denied, true) if advice.contains("access policy") => format!("allow {permission} for these credentials"),
+            (Denied, true) if !advice.is_empty() => format!("{advice} (this operation needs {permission})"),
             _ if !advice.is_empty() => advice.to_owned(),
             (_, false) => "check that the file system is mounted, writable and not full".to_owned(),
             (_, true) => "check the bucket, the endpoint, the region and the store's own log".to_owned(),

@@ -5,7 +5,8 @@
 use std::ffi::OsString;
 
 use cetera_config::Config;
-use cetera_config::flags::{Effect, Note, Stop, Values};
+use cetera_config::flags::{Effect, Note, Stop, Values, parse_duration};
+use cetera_state::auth::token_options::TokenOptions;
 use serde_json::Value;
 
 use crate::findings::Findings;
@@ -35,7 +36,12 @@ impl Flags {
     ) -> Option<Flags> {
         let arguments = accepted(subject, arguments, findings);
         let mut notes = Vec::new();
-        let config = Config::read(&arguments, environment, &mut notes);
+        let environment: Vec<_> = environment.collect();
+        let mut config = Config::read(&arguments, environment.iter().cloned(), &mut notes);
+        if config.is_err() && has_invalid_token_options(&arguments, environment) {
+            // The parser quotes the offending option, which may be a signing key.
+            config = Err(Stop::Failure("--auth-token is invalid".to_owned()));
+        }
         let values = config.map_err(|stop| refuse(subject, &stop, findings)).ok().map(|config| config.flags);
         report(subject, values.as_ref(), &notes, findings);
         let is_empty =
@@ -76,6 +82,15 @@ impl Flags {
         report(subject, Some(&values), &notes, findings);
         Some(Flags { subject: subject.to_owned(), values, is_complete: false })
     }
+}
+
+fn has_invalid_token_options(arguments: &[OsString], environment: Vec<(String, String)>) -> bool {
+    let (mut values, notes) = (Values::defaults(), &mut Vec::new());
+    // `Config::read` reports the errors of these steps.
+    let _ = values.parse(arguments, notes);
+    let _ = values.parse_environment(environment.into_iter(), notes);
+    let _ = values.replace_by_file(notes);
+    TokenOptions::parse(values.text("auth-token"), parse_duration).is_err()
 }
 
 fn command_line(page: &[u8]) -> Result<Vec<OsString>, String> {
@@ -142,8 +157,6 @@ fn reject(subject: &str, name: &str, is_known: bool, findings: &mut Findings) {
 /// Reports a configuration that is invalid as a whole.
 fn refuse(subject: &str, stop: &Stop, findings: &mut Findings) {
     let reason = match stop {
-        // The parser quotes the offending option, which may be a signing key.
-        Stop::Usage(error) | Stop::Failure(error) if error.contains("-auth-token:") => "--auth-token is invalid",
         Stop::Usage(error) | Stop::Failure(error) => error,
         Stop::Help | Stop::HelpAll | Stop::Version => "these flags only print the help or the version",
     };
@@ -251,6 +264,10 @@ pub(super) mod tests {
                     --auth-token=jwt,priv-key=SECRET==";
         local(line, &[("ETCD_TOKEN", "SECRET")], &mut findings);
         assert_eq!((findings.of(Blocker).count(), findings.codes(Warning)), (4, vec!["flag-ignored"]));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "auth-token: jwt,SECRET\n").unwrap();
+        assert!(local(&format!("--config-file {}", file.path().display()), &[], &mut findings).is_none());
+        assert!(local("--name a", &[("ETCD_AUTH_TOKEN", "SECRET")], &mut findings).is_none());
         assert!(!findings.json().to_string().contains("SECRET"), "{findings:?}");
     }
 

@@ -15,8 +15,8 @@ const CONNECTION: &str = "Start the member. If it is running, check its log, --c
     with `etcdctl member remove`.";
 const DIFFERENCE: &str = "Do not migrate another member. Keep a copy of this member's data directory and log. Find \
     out which data is right, then replace the wrong member with an empty etcd member.";
-const LEARNER_LIMIT: &str = "Correct --max-learners so that all members have the same value before you replace any \
-    member, or the replacement will differ again. ";
+const LEARNER_LIMIT: &str = "If the member lists differ, first give all members the same --max-learners, or the \
+    replacement will differ again.";
 const LIFT_FENCE: &str = "If this member is right, first stop the members that differ. Then stop this member, delete \
     the marker file member/wrong-state.* (not the directory wrong-state), and start it again.";
 
@@ -144,10 +144,9 @@ impl Cluster {
                 "" => format!("{state}."),
                 problem => format!("{state}: {problem}."),
             };
-            let first = if member.problem.contains("--max-learners") { LEARNER_LIMIT } else { "" };
             match member.is_fenced {
-                true => add(Blocker, "fenced", &message, &format!("{first}{DIFFERENCE} {LIFT_FENCE}")),
-                false => add(Blocker, "hash-differs", &message, &format!("{first}{DIFFERENCE}")),
+                true => add(Blocker, "fenced", &message, &format!("{DIFFERENCE} {LEARNER_LIMIT} {LIFT_FENCE}")),
+                false => add(Blocker, "hash-differs", &message, &format!("{DIFFERENCE} {LEARNER_LIMIT}")),
             }
         }
         if !member.is_reachable {

@@ -98,11 +98,11 @@ fn the_remedy_for_a_fence_names_the_marker_file() {
 
 #[test]
 fn a_different_learner_limit_is_corrected_before_a_member_is_replaced() {
-    for (problem, is_named) in [("--max-learners differs between the members", true), ("has a different hash", false)] {
+    for problem in ["--max-learners differs between the members", "disagrees about the membership"] {
         let (mut cluster, mut findings) = (cluster(&[MIGRATING]), Findings::default());
         (cluster.members[0].is_fenced, cluster.members[0].problem) = (true, problem.to_owned());
         cluster.assess(0, &mut findings);
         let fenced = findings.of(Blocker).find(|it| it.code == "fenced").expect("a finding");
-        assert_eq!(fenced.remedy.starts_with("Correct --max-learners"), is_named, "{problem}");
+        assert!(fenced.remedy.contains("the same --max-learners"), "{problem}");
     }
 }

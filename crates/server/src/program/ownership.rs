@@ -1,4 +1,4 @@
-//! Explains a permission error that occurs because the data belongs to another user.
+//! Points out data that the server cannot use because it belongs to another user.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -9,11 +9,8 @@ use rustix::io::Errno;
 /// Covers etcd's `member/snap/db`, and ends a cycle of links.
 const DEPTH_MAX: usize = 3;
 
-/// Adds a hint to a permission error if another user's file in or above `directories` is inaccessible.
+/// Adds a hint to a fatal error if another user's file in or above `directories` is inaccessible.
 pub(super) fn explain(error: String, directories: &[PathBuf]) -> String {
-    if !error.to_lowercase().contains("permission denied") {
-        return error;
-    }
     let user = rustix::process::geteuid().as_raw();
     let found = directories.iter().find_map(|dir| {
         let existing = dir.ancestors().find(|path| path.exists())?;
