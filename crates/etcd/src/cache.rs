@@ -5,7 +5,7 @@ use crate::reads::list_watch::{Change, list};
 use crate::stream::{Source, SourceStream, awaited};
 use crate::time::{sleep, timeout};
 use crate::watch::Progress;
-use crate::{Client, Error, Event, GetResponse, Header, IntoBytes, KeyValue, Watcher, prefix_end};
+use crate::{Client, Code, Error, Event, GetResponse, Header, IntoBytes, KeyValue, Watcher, prefix_end};
 use ::bytes::Bytes;
 use futures_core::Stream;
 use std::collections::{BTreeMap, VecDeque};
@@ -59,10 +59,11 @@ impl Client {
         let alive = watch::Sender::new(());
         let mut ended = alive.subscribe();
         let following = follow(client.with_timeout(None), prefix.clone(), watcher, Arc::clone(&state));
+        let task = Task(Some(Arc::clone(&state)));
         tokio::spawn(async move {
             tokio::select! {
                 () = following => {}
-                _ = ended.changed() => {}
+                _ = ended.changed() => task.finish(),
             }
         });
         Ok(Cache { client: self.clone(), prefix, state, _alive: Arc::new(alive) })
@@ -73,6 +74,9 @@ impl Client {
 ///
 /// Clones share the same data. While the cluster is unreachable, the cache serves the last known values, and
 /// [`Cache::is_stale`] returns `true`. If the cluster is restored to an older state, the cache reloads.
+///
+/// The updates run on the runtime that created the cache. If that shuts down, the cache stays stale, and its waits and
+/// streams fail.
 #[derive(Clone)]
 pub struct Cache {
     client: Client,
@@ -97,6 +101,26 @@ struct State {
     reloads: u64,
     /// The error that currently prevents updates.
     failure: Option<Error>,
+    /// Whether `failure` is final.
+    is_abandoned: bool,
+}
+
+/// Fails the cache's readers if the runtime drops its task, so that they do not hang.
+struct Task(Option<Arc<watch::Sender<State>>>);
+
+impl Task {
+    fn finish(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        let Some(state) = &self.0 else { return };
+        let message = "the runtime of this cache has shut down; create a new cache".to_owned();
+        let error = Error::Status { code: Code::FailedPrecondition, message };
+        state.send_modify(|state| (state.failure, state.is_abandoned) = (Some(error), true));
+    }
 }
 
 impl Cache {
@@ -282,6 +306,7 @@ impl State {
             progress: watcher.progress(),
             reloads,
             failure: None,
+            is_abandoned: false,
         }
     }
 
@@ -392,6 +417,9 @@ impl Source for Subscriber {
             let changes = self.changes();
             if !changes.is_empty() {
                 return Ok(Some(changes));
+            }
+            if let State { is_abandoned: true, failure: Some(error), .. } = &*self.state.borrow() {
+                return Err(error.clone());
             }
             if self.shutdown.clone().or(self.state.changed()).await?.is_err() {
                 return Ok(None);

@@ -108,3 +108,18 @@ async fn an_unreachable_cluster_fails_cache_creation() {
     let client = Client::builder(nowhere).dial_timeout(Duration::from_millis(200)).build().expect("an address");
     assert!(matches!(client.cache("a/").await, Err(Error::Unreachable { .. })));
 }
+
+#[test]
+fn readers_fail_when_the_runtime_of_their_cache_shuts_down() {
+    let server = Server::start().unwrap();
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let cache = runtime().block_on(Client::new(server.endpoint()).unwrap().cache("a")).unwrap();
+    let reading = async {
+        let mut changes = cache.list_watch("a");
+        assert!(matches!(changes.try_next().await, Ok(Some(Change::All(_)))));
+        let error = changes.try_next().await.unwrap_err();
+        assert!(cache.is_stale() && !error.is_transient());
+        assert_eq!(cache.wait_for(cache.revision() + 1).await, Err(error));
+    };
+    runtime().block_on(cetera_etcd::time::timeout(Duration::from_secs(30), reading)).unwrap();
+}

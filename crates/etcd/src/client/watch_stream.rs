@@ -444,6 +444,5 @@ fn request(union: RequestUnion) -> WatchRequest {
 
 /// Returns the cancel reason without the gRPC prefix that the server may add.
 pub(crate) fn reason(response: &WatchResponse) -> &str {
-    let reason = response.cancel_reason.as_str();
-    reason.rsplit_once("desc = ").map_or(reason, |(_, text)| text)
+    cetera_proto::watch::reason_message(&response.cancel_reason)
 }

@@ -204,7 +204,9 @@ async fn in_pages(client: &Client, prefix: &Bytes) -> Result<GetResponse, Error>
 async fn list_again(client: Client, prefix: Bytes) -> Result<(GetResponse, Watcher), Error> {
     loop {
         match client.shutdown().or(list(&client, &prefix)).await? {
-            Err(error) if error.is_transient() => debug!(%error, "failed to reload the keys; retrying"),
+            Err(error) if error.is_transient() || error.reason().is_throttled() => {
+                debug!(%error, "failed to reload the keys; retrying");
+            }
             listed => return listed,
         }
         sleep(RETRY_DELAY).await;

@@ -99,7 +99,7 @@ pub(super) async fn is_rolled_back(client: &Client, watches: Vec<Position>) -> b
 async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn() -> F) -> Option<T> {
     loop {
         match attempt().await {
-            Err(error) if error.is_transient() || error == Error::TooManyRequests => sleep(RETRY_DELAY).await,
+            Err(error) if error.is_transient() || error.reason().is_throttled() => sleep(RETRY_DELAY).await,
             result => return result.ok(),
         }
     }

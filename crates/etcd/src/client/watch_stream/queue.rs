@@ -168,11 +168,7 @@ impl Queue {
 
     /// Ends the watch as if its next revision were compacted, so that its reader reloads the keys.
     pub(super) fn invalidate(&self, reason: &str) {
-        let compact_revision = {
-            let mut inner = lock(&self.inner);
-            inner.fragments = None;
-            inner.request.start_revision
-        };
+        let compact_revision = lock(&self.inner).request.start_revision;
         self.push(WatchResponse {
             canceled: true,
             compact_revision,
@@ -292,7 +288,9 @@ impl Inner {
 
     /// Reassembles a fragmented response. Returns `None` until the last fragment arrives.
     fn reassemble(&mut self, mut response: WatchResponse) -> Option<WatchResponse> {
-        if let Some(mut first) = self.fragments.take() {
+        // A cancellation is not the last fragment, and the ones before it may be only part of a revision.
+        if let Some(mut first) = self.fragments.take().filter(|_| !response.canceled && response.compact_revision == 0)
+        {
             first.events.append(&mut response.events);
             // Only the last fragment's header covers all events.
             (first.fragment, first.header) = (response.fragment, response.header);
@@ -386,6 +384,17 @@ mod tests {
             matches!(take(&queue, &mut false), Poll::Ready(Taken::Response(a)) if a.events.len() == 2 && !a.fragment)
         );
         assert_eq!(next_revision(&queue), Some(3));
+    }
+
+    #[test]
+    fn a_cancellation_between_fragments_ends_the_watch_without_their_events() {
+        let queue = Queue::new(WatchCreateRequest::default());
+        queue.push(WatchResponse { fragment: true, ..response(2, 0) });
+        queue.push(WatchResponse { canceled: true, ..Default::default() });
+        assert!(
+            matches!(take(&queue, &mut false), Poll::Ready(Taken::Response(a)) if a.canceled && a.events.is_empty())
+        );
+        assert!(matches!(take(&queue, &mut false), Poll::Ready(Taken::Done)));
     }
 
     #[test]
