@@ -120,8 +120,8 @@ impl Member {
 
     /// Transfers leadership, lets the requests in flight finish, and stops the member.
     ///
-    /// Dropped guards, sessions and registrations first get up to three seconds to release their keys. The keys of
-    /// those that still exist remain until their leases expire.
+    /// Dropped guards, sessions and registrations first get up to three seconds to release their keys, and canceled
+    /// dequeues to return their items. The keys of live guards remain until their leases expire.
     ///
     /// When this returns, the ports and the data directory are free. For the clients of [`Member::endpoint`], watches
     /// and other streams end with an error, and leases count as lost. Those clients work again if this process starts a

@@ -50,7 +50,8 @@
 //! # Retries and timeouts
 //!
 //! Reads are retried on transient errors. Writes are retried only if no server processed them, so a write is never
-//! applied twice.
+//! applied twice. [`Client::disarm`], [`Client::move_leader`], [`Lease::revoke`] and the grant of a lease without a
+//! chosen ID are retried like reads.
 //!
 //! By default, a request waits up to 5 seconds for a connection and has no other timeout. Set one with
 //! [`ClientBuilder::timeout`] or [`Client::with_timeout`].

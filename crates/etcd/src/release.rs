@@ -33,6 +33,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The unfinished releases by ID.
 static UNFINISHED: Mutex<BTreeMap<u64, Entry>> = Mutex::new(BTreeMap::new());
 static FINISHED: Condvar = Condvar::new();
+/// The client of each [`Expected`] by ID.
+static EXPECTED: Mutex<BTreeMap<u64, Client>> = Mutex::new(BTreeMap::new());
+static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 /// The process that installed the exit handler. A forked child inherits the handler, but not the threads.
 static PROCESS_ID: OnceLock<u32> = OnceLock::new();
 static IS_HANDLER_DISABLED: AtomicBool = AtomicBool::new(false);
@@ -62,12 +65,36 @@ pub fn disable_exit_handler() {
 ///
 /// Their tasks get `grace`. Their runtime may be blocked or idle, so the lease thread then tries for two more seconds.
 pub fn finish_releases(matches: impl Fn(&str) -> bool, grace: Duration) {
-    let is_due = |entry: &Entry| !entry.is_deferred && entry.release.client.endpoints().iter().any(|url| matches(url));
-    let wait = |time| drop(FINISHED.wait_timeout_while(lock(&UNFINISHED), time, |all| all.values().any(is_due)));
+    let is_own = |client: &Client| client.endpoints().iter().any(|url| matches(url));
+    let is_due = |entry: &Entry| !entry.is_deferred && is_own(&entry.release.client);
+    // Consumers that keep running must not prolong the wait.
+    let started = NEXT_ID.load(Ordering::Relaxed);
+    let is_expected = || lock(&EXPECTED).range(..started).any(|(_, client)| is_own(client));
+    let wait = |time| {
+        drop(FINISHED.wait_timeout_while(lock(&UNFINISHED), time, |all| all.values().any(is_due) || is_expected()));
+    };
     wait(grace);
     let late: Vec<u64> = lock(&UNFINISHED).iter().filter(|(_, entry)| is_due(entry)).map(|(id, _)| *id).collect();
     late.into_iter().for_each(move_to_background);
     wait(EXIT_TIMEOUT);
+}
+
+/// Makes [`finish_releases`] wait for a queue item that may yet have to be returned, because no caller has received it.
+pub(crate) struct Expected(u64);
+
+impl Expected {
+    pub(crate) fn new(client: &Client) -> Expected {
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        lock(&EXPECTED).insert(id, client.clone());
+        Expected(id)
+    }
+}
+
+impl Drop for Expected {
+    fn drop(&mut self) {
+        let _client = lock(&EXPECTED).remove(&self.0);
+        finish(self.0);
+    }
 }
 
 /// An unfinished release.
@@ -130,7 +157,6 @@ impl Release {
 
     /// Arranges to send the request when the returned value is dropped or the process exits.
     fn fallback(self) -> Fallback {
-        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         if !IS_HANDLER_DISABLED.load(Ordering::Relaxed) {
             PROCESS_ID.get_or_init(|| {
                 // If this fails, the keys are freed when their leases expire.
@@ -154,7 +180,7 @@ impl Release {
                 match sent {
                     Err(Error::LeaseNotFound) => return Ok(()),
                     Err(Error::Unreachable { .. }) if self.client.core.config.fail_fast => return sent,
-                    Err(error) if error.is_transient() => sleep(RETRY_DELAY).await,
+                    Err(error) if error.is_transient() || error.reason().is_throttled() => sleep(RETRY_DELAY).await,
                     sent => return sent,
                 }
             }

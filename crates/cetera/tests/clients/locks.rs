@@ -113,3 +113,20 @@ async fn a_leasing_write_keeps_waiting_after_a_compaction(kind: Implementation) 
     assert!(writing.await??.revision() > evicted_at);
     Ok(())
 }
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_waiter_keeps_its_place_under_a_rate_limit() {
+    crate::clients::setup::run(async {
+        let (cluster, client) = start(Implementation::Cetera, 1).await?;
+        let (held, mutex) = (client.mutex("lock").lock().await?, client.mutex("lock"));
+        let waiter = tokio::spawn(async move { mutex.lock().await });
+        until("the waiter has joined", async || count(&client, "lock/").await == 2).await;
+        let mut limit = std::process::Command::new(env!("CARGO_BIN_EXE_cetera"));
+        limit.args(["limit", "set", "--client=127.0.0.1", "--reads-per-second=1", "--endpoints", cluster[0].address()]);
+        cetera_testbed::shell::succeed(&mut limit);
+        until("the limit rejects a read", async || client.get("filler").await.is_err()).await;
+        held.unlock().await?;
+        Ok(waiter.await??.unlock().await?)
+    });
+}

@@ -144,3 +144,47 @@ async fn a_client_with_another_endpoint_keeps_its_watch() {
     put(&client, "a", "1").await;
     assert_eq!(soon(watch.try_next()).await.unwrap().unwrap().kv().value, "1");
 }
+
+/// Polls and cancels calls until `is_reached` holds, so that the last one is canceled after that effect.
+async fn cancel_until<F: Future>(call: impl Fn() -> F, is_reached: impl AsyncFn() -> bool) -> Option<F::Output> {
+    while !is_reached().await {
+        tokio::select! {
+            biased;
+            output = call() => return Some(output),
+            () = async {} => tokio::time::sleep(Duration::from_millis(20)).await,
+        }
+    }
+    None
+}
+
+#[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
+async fn shutdown_waits_for_the_item_of_a_canceled_dequeue() {
+    let dir = tempdir().unwrap();
+    let options = Options::new(&dir).flag("unsafe-no-fsync", "true");
+    let mut member = start(&options).await;
+    for (prefix, before) in [("q/", 1), ("jobs/.claims/", 0)] {
+        let client = member.client();
+        let (queue, jobs) = (Queue::new(&client, "q"), client.work_queue("jobs").with_ttl(TTL));
+        tokio::try_join!(queue.enqueue("item"), jobs.enqueue("item")).unwrap();
+        let dequeue =
+            async || if prefix == "q/" { queue.dequeue().await.is_ok() } else { jobs.dequeue().await.is_ok() };
+        let received = soon(cancel_until(dequeue, async || count(&client, prefix).await != before)).await;
+        soon(member.shutdown()).await.unwrap();
+        // A late release must not reach the next member.
+        client.set_endpoints(format!("unix://{}/missing", dir.path().display())).unwrap();
+        member = start(&options).await;
+        assert!(received == Some(true) || count(&member.client(), prefix).await == before, "{prefix}");
+    }
+}
+
+#[tokio::test]
+async fn a_job_does_not_wait_for_a_member_that_has_shut_down() {
+    let dir = tempdir().unwrap();
+    let member = start(&Options::new(&dir)).await;
+    let jobs = member.client().work_queue("jobs");
+    jobs.enqueue("item").await.unwrap();
+    let job = soon(jobs.dequeue()).await.unwrap();
+    soon(member.shutdown()).await.unwrap();
+    assert!(soon(job.ack()).await.unwrap_err().to_string().contains("has shut down"));
+}

@@ -75,7 +75,8 @@ impl Barrier {
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe.
+    /// This method is cancel safe, but each call starts over: it misses an earlier release if the barrier is held
+    /// again. In a `select!` loop, [pin its future](crate#cancel-safety).
     pub async fn wait(&self) -> Result<(), Error> {
         let get = Get::new(&self.key).keys_only();
         let mut found = self.client.execute(get.clone()).await?;

@@ -12,7 +12,6 @@ use ::bytes::Bytes;
 use head::{Head, Next};
 use returned::Taken;
 use std::sync::Arc;
-use tokio::runtime::Handle;
 
 /// A distributed multi-producer, multi-consumer FIFO queue.
 ///
@@ -163,7 +162,7 @@ impl Items {
             }
             let delete = delete.then(Delete::new(&item.key).prev_kv());
             let (_caller, ticket) = self.undos.begin();
-            let mut taken = Taken { items: self.clone(), runtime: Handle::current(), ticket, item: None };
+            let mut taken = Taken::new(self, ticket);
             // Use a separate task, so that the outcome is observed even if the caller drops this future.
             let taking = tokio::spawn(async move {
                 let response = taken.items.client.execute(delete).await?;

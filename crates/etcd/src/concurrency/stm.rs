@@ -11,7 +11,8 @@ use attempt::Reads;
 /// The isolation level of an [`Stm`] transaction. The levels match Go's.
 #[derive(Copy, Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub enum Isolation {
-    /// Reads come from one revision. The transaction retries if a key that it read or writes has changed.
+    /// Reads come from one revision. The transaction retries if a key that it read or writes has changed. As in Go,
+    /// the deletion of a key that it only writes is not a conflict.
     #[default]
     SerializableSnapshot,
     /// Reads come from one revision. The transaction retries if a key that it read has changed.

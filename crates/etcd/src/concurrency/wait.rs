@@ -8,16 +8,19 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The delay after a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The delay after an overloaded server or a rate limit has rejected a request.
+const THROTTLED_DELAY: Duration = Duration::from_millis(300);
 /// How long a recipe relies on a silent watch before it reads its keys again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Sleeps briefly after a transient error, a compaction or a restore, so that the caller can retry. Returns any other
-/// error.
+/// Sleeps briefly after a transient error, a rate limit, a compaction or a restore, so that the caller can retry.
+/// Returns any other error.
 pub(super) async fn back_off(error: Error) -> Result<(), Error> {
-    if !error.is_transient() && !error.needs_reload() {
-        return Err(error);
+    match error {
+        _ if error.reason().is_throttled() => sleep(THROTTLED_DELAY).await,
+        _ if error.is_transient() || error.needs_reload() => sleep(RETRY_DELAY).await,
+        _ => return Err(error),
     }
-    sleep(RETRY_DELAY).await;
     Ok(())
 }
 

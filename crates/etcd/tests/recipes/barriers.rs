@@ -1,6 +1,7 @@
-use super::{client, give_up_after, keys, soon, until_there_are};
-use cetera_etcd::Error;
+use super::relay::Relay;
+use super::{client, endpoint, give_up_after, keys, soon, until_there_are};
 use cetera_etcd::concurrency::{Barrier, DoubleBarrier, Session};
+use cetera_etcd::{Client, Error};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -81,4 +82,20 @@ async fn a_crashed_participant_does_not_block_the_others() -> Result<(), Error> 
     let other = soon(other).await.unwrap()?;
     session.close().await?;
     soon(other.leave()).await
+}
+
+#[tokio::test]
+async fn a_slow_waiter_passes_a_barrier_that_is_held_again() -> Result<(), Error> {
+    let (barrier, relay) = (Barrier::new(&client(), "/again"), Relay::new(endpoint()).await);
+    barrier.hold().await?;
+    let relayed = Barrier::new(&Client::new(&relay.endpoint)?, "/again");
+    let mut waiting = std::pin::pin!(relayed.wait());
+    // The waiter's second request is its watch.
+    tokio::select! {
+        early = &mut waiting => panic!("{early:?}"),
+        () = soon(relay.has_delivered("/again", 2)) => {}
+    }
+    barrier.release().await?;
+    barrier.hold().await?;
+    soon(waiting).await
 }

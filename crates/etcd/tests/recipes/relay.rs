@@ -26,6 +26,7 @@ struct Shared {
     /// Counts the times that all connections were cut.
     cuts: watch::Sender<u32>,
     held: watch::Sender<Vec<u8>>,
+    delivered: watch::Sender<Vec<u8>>,
     /// The way to the server that it was on.
     late: Mutex<Option<OwnedWriteHalf>>,
 }
@@ -38,6 +39,7 @@ impl Relay {
             fate: watch::Sender::new(Fate::Delivered),
             cuts: watch::Sender::new(0),
             held: watch::Sender::default(),
+            delivered: watch::Sender::default(),
             late: Mutex::default(),
         });
         let relay = Relay { endpoint, shared: Arc::clone(&shared) };
@@ -68,6 +70,12 @@ impl Relay {
         self.shared.held.subscribe().wait_for(is_there).await.expect("the sender is here");
     }
 
+    /// Waits until the delivered requests contain this text `count` times.
+    pub(crate) async fn has_delivered(&self, text: &str, count: usize) {
+        let is_there = |sent: &Vec<u8>| sent.windows(text.len()).filter(|it| *it == text.as_bytes()).count() >= count;
+        self.shared.delivered.subscribe().wait_for(is_there).await.expect("the sender is here");
+    }
+
     /// Breaks all connections off. New ones work.
     pub(crate) fn cut(&self) {
         self.shared.cuts.send_modify(|cuts| *cuts += 1);
@@ -88,7 +96,9 @@ impl Shared {
         while let Some((read, fate)) = self.read(&mut from, &mut cuts, &mut buffer).await {
             if fate == Fate::Held {
                 self.held.send_modify(|held| held.extend_from_slice(&buffer[..read]));
-            } else if to.write_all(&buffer[..read]).await.is_err() {
+            } else if to.write_all(&buffer[..read]).await.is_ok() {
+                self.delivered.send_modify(|delivered| delivered.extend_from_slice(&buffer[..read]));
+            } else {
                 break;
             }
         }

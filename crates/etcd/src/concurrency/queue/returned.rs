@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use super::{Items, Order};
 use crate::concurrency::undo::Ticket;
 use crate::concurrency::wait::random;
-use crate::release::{Release, Request};
+use crate::release::{Expected, Release, Request};
 use crate::time::{sleep, timeout};
 use crate::{Compare, Error, KeyValue, Put, Txn, prefix_end};
 
@@ -60,12 +60,18 @@ impl Items {
 /// An item that was removed but not yet delivered. Dropping it puts the item back.
 pub(super) struct Taken {
     pub(super) items: Items,
-    pub(super) runtime: Handle,
-    pub(super) ticket: Ticket,
     pub(super) item: Option<KeyValue>,
+    runtime: Handle,
+    ticket: Ticket,
+    _expected: Expected,
 }
 
 impl Taken {
+    pub(super) fn new(items: &Items, ticket: Ticket) -> Taken {
+        let _expected = Expected::new(&items.client);
+        Taken { items: items.clone(), item: None, runtime: Handle::current(), ticket, _expected }
+    }
+
     /// Returns the item, with the key that its producer chose.
     pub(super) fn deliver(mut self) -> Option<KeyValue> {
         let mut item = self.item.take()?;

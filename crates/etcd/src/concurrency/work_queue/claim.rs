@@ -10,7 +10,7 @@ use super::backlog::{Backlog, CLAIMS, DELIVERIES, ITEMS};
 use crate::concurrency::Session;
 use crate::concurrency::undo::Ticket;
 use crate::concurrency::wait::{commit_idempotent, random, retry};
-use crate::release::{Release, Request};
+use crate::release::{Expected, Release, Request};
 use crate::{Client, Code, Compare, Delete, Error, Get, KeyValue, Op, Put, Status, Txn};
 
 pub(super) enum Outcome {
@@ -47,7 +47,8 @@ pub(super) async fn claim(
 
     let mut tenure = session.tenure(&claim);
     let (_caller, ticket) = backlog.undos.begin();
-    let undelivered = Undelivered(Some(Claim { session: session.clone(), claim, deliveries, _ticket: ticket }));
+    let claim = Some(Claim { session: session.clone(), claim, deliveries, _ticket: ticket });
+    let undelivered = Undelivered { claim, _expected: Expected::new(&backlog.client) };
     let backlog = Arc::clone(backlog);
     // The task sees the response even if the caller is canceled, so the undo cannot overtake the claim.
     let claiming = tokio::spawn(async move {
@@ -71,7 +72,7 @@ pub(super) async fn claim(
         Ok((outcome, undelivered))
     });
     let (outcome, mut undelivered) = claiming.await.unwrap_or(Err(Error::Canceled))?;
-    undelivered.0 = None;
+    undelivered.claim = None;
     Ok(outcome)
 }
 
@@ -87,11 +88,14 @@ pub(super) fn delivery_count(deliveries: &KeyValue) -> i64 {
 }
 
 /// A claim that may exist, and that no caller has received. Dropping this value undoes it in the background.
-struct Undelivered(Option<Claim>);
+struct Undelivered {
+    claim: Option<Claim>,
+    _expected: Expected,
+}
 
 impl Drop for Undelivered {
     fn drop(&mut self) {
-        let Some(claim) = self.0.take() else { return };
+        let Some(claim) = self.claim.take() else { return };
         let session = claim.session.clone();
         let request = Request::Commit(claim.undo(1, Delete::new(&claim.deliveries)));
         let fallback = Release { client: session.client().clone(), request, ttl: session.lease().ttl() };

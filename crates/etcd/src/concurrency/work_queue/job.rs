@@ -14,15 +14,14 @@ use super::claim::delivery_count;
 use crate::concurrency::Session;
 use crate::concurrency::ledger::Tenure;
 use crate::concurrency::ownership::Ownership;
-use crate::concurrency::wait::{commit_idempotent, retry};
+use crate::concurrency::wait::{back_off, commit_idempotent, retry};
 use crate::time::sleep;
 use crate::{Compare, Delete, Error, KeyValue, LeaseLost, OpResponse, Put, Txn, TxnResponse};
 
 /// How long a finished job waits for the cluster after its claim was lost.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often a rejected request is repeated, and the delay in between.
+/// How often a rejected request is repeated.
 const MAX_REJECTIONS: u32 = 100;
-const REJECTION_DELAY: Duration = Duration::from_millis(300);
 /// Leases have a minimum TTL of a few seconds, so the worker itself ends a retry delay that is shorter than this.
 const SHORT_DELAY: Duration = Duration::from_secs(5);
 
@@ -91,7 +90,7 @@ impl Job {
     /// Removes the item from the queue. Once this succeeds, the item is not delivered again.
     ///
     /// This succeeds even if the claim was lost, unless another worker has claimed the item since. Transient errors are
-    /// retried while the claim's lease is alive, and for another minute.
+    /// retried while the claim's lease is alive, and for another minute, unless an embedded member shuts down.
     ///
     /// # Errors
     ///
@@ -295,10 +294,10 @@ impl Job {
         let attempts = async {
             let mut rejections = 0;
             loop {
-                match retry(&attempt).await {
-                    Err(error) if error.reason().is_throttled() && rejections < MAX_REJECTIONS => {
-                        rejections += 1;
-                        sleep(REJECTION_DELAY).await;
+                match attempt().await {
+                    Err(error) if rejections < MAX_REJECTIONS => {
+                        rejections += u32::from(error.reason().is_throttled());
+                        back_off(error).await?;
                     }
                     done => return done,
                 }
@@ -309,7 +308,7 @@ impl Job {
             sleep(OUTAGE_TIMEOUT).await;
         };
         tokio::select! {
-            done = attempts => done,
+            done = self.backlog.client.shutdown().or(Box::pin(attempts)) => done?,
             () = giving_up => Err(Error::LeaseLost),
         }
     }
