@@ -30,10 +30,13 @@ pub(super) async fn suppressed<F: Future>(future: F) -> F::Output {
 }
 
 /// Returns `true` if the program has replaced Rust's default of ignoring the signal.
+#[cfg(target_os = "linux")]
 pub(super) fn is_delivered() -> bool {
-    #[cfg(target_os = "linux")]
-    return !linux::is_ignored();
-    #[cfg(not(target_os = "linux"))]
+    !linux::is_ignored()
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn is_delivered() -> bool {
     false
 }
 
