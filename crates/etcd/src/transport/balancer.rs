@@ -162,7 +162,10 @@ impl Balancer {
         }
         let first = self.next.fetch_add(1, Ordering::Relaxed);
         let nth = |offset: usize| &ready[first.wrapping_add(offset) % ready.len()];
-        let is_excluded = |c: &Connection| matches!(choice, Choice::Not(id) | Choice::Avoid(id) | Choice::Alternate(id) if id == c.id);
+        let is_excluded = |c: &Connection| match choice {
+            Choice::Not(id) | Choice::Avoid(id) | Choice::Alternate(id) => id == c.id,
+            Choice::Any | Choice::This(_) => false,
+        };
         let usable = (0..ready.len()).map(nth).filter(|c| !c.is_draining());
         let own = Arc::clone(usable.min_by_key(|c| (is_excluded(c), c.health.is_stalled()))?);
         drop(ready);
