@@ -9,6 +9,7 @@
 //! - Only committed entries and states are uploaded, so a deposed leader's uploads agree with its successor's.
 //! - A member writes to a timeline, or reports its head, only with proof that its log continues that timeline.
 //! - A member writes nothing until its node has compared its log with the archive ([`cetera_node::standing`]).
+//! - A member adds an object to a timeline only after checking that the store still holds that timeline.
 //! - A member without a key writes nothing to an encrypted archive, unless its options allow that.
 //! - The head is written after the objects that it describes, and its mark is a state that the leader observed.
 //! - [`Archiver::sample`] and [`Archiver::status`] never wait for the store.
@@ -18,6 +19,8 @@ mod end;
 mod flush;
 mod follow;
 mod head;
+mod identity;
+mod inquiry;
 mod marks;
 mod ownership;
 mod proof;
@@ -59,6 +62,8 @@ pub struct Options {
     pub base_log_bytes_min: u64,
     /// The size of a full chunk before compression.
     pub chunk_bytes: usize,
+    /// Whether an earlier process of this member has seen its archive in this store.
+    pub has_archived: bool,
 }
 
 impl Default for Options {
@@ -72,6 +77,7 @@ impl Default for Options {
             seed: 0,
             base_log_bytes_min: 256 << 20,
             chunk_bytes: chunk::CHUNK_BYTES,
+            has_archived: false,
         }
     }
 }
@@ -90,6 +96,7 @@ pub struct Archiver {
     cipher: Option<Arc<dyn Cipher>>,
     options: Options,
     stopped: AtomicBool,
+    inquiry: inquiry::Inquiry,
     /// Never held during a store call.
     shared: Mutex<Shared>,
     /// Held for the duration of `sync`.
@@ -108,7 +115,8 @@ impl Archiver {
         let clock = clock::Clock::new(source.now_ms(), source.elapsed_ms());
         let shared = Mutex::new(Shared::new(options.seed ^ source.published().member_id, clock));
         let (stopped, stream, upkeep) = Default::default();
-        Self { source, store, cipher, options, stopped, shared, stream, upkeep }
+        let inquiry = inquiry::Inquiry::new(source.clone(), store.clone());
+        Self { source, store, cipher, options, stopped, inquiry, shared, stream, upkeep }
     }
 
     /// Records the member's position, and tells it which entries to retain. Call this every 100 ms, which is then the
@@ -116,7 +124,8 @@ impl Archiver {
     pub fn sample(&self) {
         self.observe();
         let mut shared = self.shared();
-        let (now, archived) = (shared.clock.elapsed_ms, shared.archived);
+        // A missing archive may return, and then needs the entries that it lacks.
+        let (now, archived) = (shared.clock.elapsed_ms, if shared.is_missing { 0 } else { shared.archived });
         if now >= shared.retain_at {
             shared.retain_at = now + RETAIN_INTERVAL_MS;
             drop(shared);
@@ -131,6 +140,7 @@ impl Archiver {
         let published = self.observe();
         let mut shared = self.shared();
         shared.is_sync_requested = false;
+        shared.unproven_head.take_if(|_| published.leader != 0);
         shared.tenure.take_if(|tenure| !tenure.holds(&published));
         if leads(&published) {
             shared.attempted_term = published.term;
@@ -155,7 +165,7 @@ impl Archiver {
     }
 
     /// Returns whether [`Archiver::sync`] should run before its interval is over: this member has become the leader, a
-    /// full chunk is waiting, or the head is out of date. A failed `sync` always waits for the interval.
+    /// full chunk is waiting, or the head is out of date. A failed `sync` waits for the interval, except at startup.
     pub fn is_due(&self) -> bool {
         let published = self.source.published();
         if self.is_stopped() {
@@ -163,7 +173,8 @@ impl Archiver {
         }
         let shared = self.shared();
         if !leads(&published) {
-            return awaits_archive(&published) && shared.testified != Some((published.term, published.leader));
+            let has_news = shared.testified != Some((published.term, published.leader));
+            return awaits_archive(&published) && (has_news || self.inquiry.is_retry_due());
         }
         if shared.attempted_term != published.term || shared.is_sync_requested {
             return true;

@@ -184,6 +184,13 @@ impl Catalog {
         bases.chain(self.chunks.iter().map(|(name, _)| name.end())).chain(self.head.as_ref().map(|head| head.mark))
     }
 
+    /// Returns the highest term that the timeline's records show, or 0.
+    pub(crate) fn term(&self) -> u64 {
+        let epochs = [self.head.as_ref().and_then(|it| it.epoch), self.timeline.start.as_ref().and_then(|it| it.epoch)];
+        let terms = epochs.into_iter().flatten().map(|epoch| epoch.term);
+        terms.chain(self.bases.iter().map(|base| base.manifest.term)).max().unwrap_or(0)
+    }
+
     /// Returns the latest point that the cluster is known to have reached, whether or not it can be restored.
     pub fn reach(&self) -> Option<Mark> {
         self.marks().reduce(latest)

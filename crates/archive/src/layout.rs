@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! timelines/00000001.json                       a Timeline, claimed by conditional create
+//! timelines/missing.txt                         a note that the archive began in place of a missing one
 //! 00000001/owner.json                           an Owner, once the timeline has taken over the archive
 //! 00000001/head.json                            a Head, the only object that is ever replaced
 //! 00000001/heads/NUMBER.json                    the Heads, if the store does not allow that
@@ -16,6 +17,7 @@
 use crate::records::Mark;
 
 pub const TIMELINES: &str = "timelines";
+pub(crate) const MISSING: &str = "timelines/missing.txt";
 pub const MANIFEST: &str = "manifest.json";
 
 pub fn timeline(number: u32) -> String {

@@ -17,7 +17,7 @@ use crate::{Error, Store};
 /// The archive format that this release reads and writes.
 pub const FORMAT: u32 = 1;
 /// No valid record is nearly this large.
-const RECORD_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const RECORD_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Copy, Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(into = "String", try_from = "String")]

@@ -18,6 +18,7 @@ mod verify;
 
 use std::ops::ControlFlow;
 
+use cetera_node::auto::BackupEnd;
 use cetera_state::{State, StateExport};
 
 pub use self::{
@@ -33,7 +34,7 @@ use self::{
     select::Plan,
 };
 use crate::Error;
-use crate::catalog::Base;
+use crate::catalog::{Base, Catalog};
 use crate::records::{Epoch, Hex, Mark};
 
 /// Clients may have seen this many revisions that were never archived.
@@ -52,6 +53,29 @@ pub struct Restored {
     /// The `--bump-revision` that takes the state past every revision that clients may have seen.
     pub bump: u64,
     pub counts: Counts,
+}
+
+impl Restored {
+    /// Labels the state with the archive's highest term, which a cluster that starts from its snapshot must exceed.
+    pub fn raise_term(&mut self, archive: &Archive) {
+        self.state.applied_term = archive.catalogs.iter().map(Catalog::term).fold(self.state.applied_term, u64::max);
+    }
+}
+
+/// Returns the point that a restore of the latest state would reach, without reading any data.
+pub fn latest(archive: &Archive) -> Result<BackupEnd, Error> {
+    struct Quiet;
+    impl Observer for Quiet {
+        fn warn(&self, _: String) {}
+    }
+    let Plan { catalog, window, .. } = select::plan(archive, None, Target::Latest, &Quiet)?;
+    Ok(BackupEnd {
+        cluster_id: catalog.timeline.cluster_id.0,
+        history: catalog.timeline.history.clone(),
+        term: catalog.term(),
+        index: window.to.index,
+        revision: window.to.revision,
+    })
 }
 
 /// Restores `target` from `timeline`, or from the only timeline that can be meant.

@@ -31,6 +31,14 @@ pub trait Source: Send + Sync {
     /// [awaits the archive](cetera_node::history::HistoryStatus::awaits_archive) needs this.
     fn testify(&self, _evidence: ArchiveEvidence) {}
 
+    /// Tells a member that awaits the archive that more of it has been read, so that it keeps waiting.
+    fn report_progress(&self) {}
+
+    /// Runs independent store calls, at the same time if the member has threads.
+    fn run_concurrently(&self, calls: &[&(dyn Fn() + Sync)]) {
+        calls.iter().for_each(|call| call());
+    }
+
     /// Returns whether the disk is nearly full. An export keeps deleted files open, so it must then be dropped.
     fn is_low_on_space(&self) -> bool;
 

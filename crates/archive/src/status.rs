@@ -19,6 +19,10 @@ pub struct Status {
     pub uploaded_bytes: u64,
     /// Whether the lag is more than uploads at the usual interval can explain.
     pub is_overdue: bool,
+    /// Whether the cluster's earlier archive is gone from this location, and no operator has accepted that.
+    pub is_missing: bool,
+    /// A head beyond this member's log, which it cannot prove to be its cluster's because it has no leader.
+    pub unproven_head: Option<crate::records::Head>,
 }
 
 impl Status {

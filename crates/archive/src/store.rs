@@ -23,6 +23,16 @@ pub trait Store: Send + Sync {
     /// Creates or replaces an object.
     fn put(&self, path: &str, data: Bytes) -> Result<(), StoreError>;
 
+    /// Like `put`, if `check` passes. The object never lands on a volume that is mounted after the check.
+    fn put_checked(
+        &self,
+        path: &str,
+        data: Bytes,
+        check: &dyn Fn() -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        check().and_then(|()| self.put(path, data))
+    }
+
     /// Creates an object, or fails with [`StoreErrorKind::Exists`].
     fn create(&self, path: &str, data: Bytes) -> Result<(), StoreError>;
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use cetera_node::Published;
 use cetera_node::history::{History, HistoryStatus};
+use cetera_node::standing::ArchiveEvidence;
 use cetera_proto::etcdserverpb::{CompactionRequest, InternalRaftRequest, PutRequest, RequestHeader};
 use cetera_proto::raftpb::{self, ConfChange, EntryType};
 use cetera_state::member::write_member;
@@ -163,6 +164,10 @@ pub(crate) struct Local {
     pub(crate) confirmed_index: Option<u64>,
     pub(crate) disputed: bool,
     pub(crate) low_on_space: bool,
+    /// Makes the member wait for `evidence`. It counts the reports of progress until then.
+    pub(crate) awaits_archive: bool,
+    pub(crate) progress: u64,
+    pub(crate) evidence: Option<ArchiveEvidence>,
     /// The last argument of [`Source::retain`].
     pub(crate) retained: Option<u64>,
 }
@@ -223,7 +228,11 @@ impl Source for Member {
             divergences: 0,
             confirmed_index: local.confirmed_index,
             disputed: local.disputed,
-            history: Arc::new(HistoryStatus { history: *history, ..HistoryStatus::default() }),
+            history: Arc::new(HistoryStatus {
+                history: *history,
+                awaits_archive: local.awaits_archive,
+                ..HistoryStatus::default()
+            }),
             unverified: Arc::default(),
             disagreeing: Arc::default(),
             etcd_flags: EtcdFlags::DEFAULT,
@@ -263,6 +272,14 @@ impl Source for Member {
 
     fn retain(&self, index: u64) {
         self.lock().retained = Some(index);
+    }
+
+    fn testify(&self, evidence: ArchiveEvidence) {
+        self.lock().evidence = Some(evidence);
+    }
+
+    fn report_progress(&self) {
+        self.lock().progress += 1;
     }
 
     fn is_low_on_space(&self) -> bool {

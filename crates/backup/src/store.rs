@@ -49,6 +49,10 @@ trait Backend: Send + Sync {
     fn part_bytes(&self) -> usize;
     fn start_upload(&self, path: &str) -> Result<Box<dyn Parts>, Failure>;
     fn delete(&self, path: &str) -> Result<(), Failure>;
+    /// Returns whether a mount can replace the whole store.
+    fn is_mountable(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -133,6 +137,23 @@ impl Store for Client {
     fn put(&self, path: &str, data: Bytes) -> Result<(), StoreError> {
         let written = self.changing(path).and_then(|backend| backend.write(path, data, Mode::Replace));
         written.map_err(|failure| failure.of("write", path))
+    }
+
+    fn put_checked(
+        &self,
+        path: &str,
+        data: Bytes,
+        check: &dyn Fn() -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        if !self.backend.is_mountable() {
+            return check().and_then(|()| self.put(path, data));
+        }
+        // The file is staged before the check. A later mount hides it, so that the rename fails.
+        let failed = |failure: Failure| failure.of("write", path);
+        let mut staged = self.changing(path).and_then(|backend| backend.start_upload(path)).map_err(failed)?;
+        staged.send(data).map_err(failed)?;
+        check().inspect_err(|_| drop(staged.discard(DISCARD_TIMEOUT)))?;
+        staged.complete().map_err(failed)
     }
 
     fn create(&self, path: &str, data: Bytes) -> Result<(), StoreError> {

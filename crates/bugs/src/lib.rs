@@ -165,6 +165,10 @@ bugs! {
     // Old disks and health signals.
     /// Members elect a log that lacks an entry which they know to be committed.
     OlderLogElected = "older-log-elected",
+    /// A starting member stops waiting for its archive after a fixed time, although its reads make progress.
+    SlowArchiveIgnored = "slow-archive-ignored",
+    /// A restored cluster starts its terms again from the beginning.
+    RestoreForgetsTerm = "restore-forgets-term",
     /// A member whose disk hangs stays ready.
     ReadyWithHungDisk = "ready-with-hung-disk",
     /// A member whose disk is full reports no problem.

@@ -12,10 +12,12 @@
 //!
 //! - An applicant takes an initial member's ID only if no election has begun, so a member that voted or acknowledged
 //!   entries and then lost its disk never returns as the same voter.
+//! - An applicant restores the backup only if every known member has shown that it has nothing newer.
 //! - The leader never removes a member that it is in contact with.
 //! - The member list alone records the progress of a replacement, so any leader can continue it.
 
 pub(crate) mod admission;
+mod advice;
 mod applicant;
 mod compression;
 pub(crate) mod learners;
@@ -32,8 +34,10 @@ pub use self::applicant::{Applicant, Joined, Plan, Step};
 pub use self::compression::CompressionReport;
 pub use self::learners::is_replica;
 pub use self::protection::are_secure;
-pub use self::report::{Exposure, Listed, Phase, Report, Silence, Survey};
-pub use self::review::{ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_safe_to_be_ready, review};
+pub use self::report::{BackupEnd, Exposure, Listed, Phase, Report, Silence, Survey};
+pub use self::review::{
+    ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_rival, is_safe_to_be_ready, review,
+};
 pub use self::status::{MemberStatus, RoundTrip, Status};
 pub use self::warnings::{Topic, Warning};
 pub use cetera_rng::member_id::is_automatic;

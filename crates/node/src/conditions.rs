@@ -133,6 +133,7 @@ impl Conditions {
                 (facts.is_corrupt, C::Corrupt),
                 (member.disputed, C::Disputed),
             ],
+            &[(facts.has_rival, C::ClusterConflict)],
             &[(!member.disagreeing.is_empty(), C::MembershipDisputed)],
             &[(member.removed, C::Removed)],
             &[(member.is_restricted(), C::Learner)],

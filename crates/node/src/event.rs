@@ -190,6 +190,10 @@ pub enum Event {
     ProposeFor(Vec<Proposal>, Vec<u64>),
     /// A health probe. It is like [`Event::Read`], but does not wait for a long apply, so no client may see its result.
     Probe(Ticket),
+    /// The member has read more of the backup archive than before, and `Archive` will follow.
+    ArchiveProgress,
+    /// Whether the configured peers run [another cluster](crate::auto::is_rival).
+    Rival(bool),
 }
 
 /// The reason that the node did not complete a request. `E:` names the corresponding etcd error.

@@ -44,6 +44,8 @@ pub struct SlowDisk {
 #[non_exhaustive]
 pub struct Facts {
     pub is_reverted: bool,
+    /// Its configured peers run another cluster.
+    pub has_rival: bool,
     pub is_corrupt: bool,
     pub is_quota_full: bool,
     pub is_disk_full: bool,

@@ -127,6 +127,8 @@ pub struct Start {
     pub quota_bytes: Option<u64>,
     /// Whether to compress once the feature level allows it. The caller is responsible for raising that level.
     pub compression: bool,
+    /// For a restore, the highest term that the source's cluster is known to have reached.
+    pub previous_term: Option<u64>,
 }
 
 impl Start {
@@ -171,6 +173,7 @@ impl Default for Start {
             patience: Patience::default(),
             quota_bytes: None,
             compression: false,
+            previous_term: None,
         }
     }
 }
@@ -340,10 +343,19 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let mut stop = history_file.read_stop(history).map_err(storage)?;
     if let Some(forced) = &mut forced {
         alone::check(metadata.node_id, &applied_state)?;
+        // The recovery that superseded this member has skipped terms too.
+        let reached = if stop.is_some() { bootstrap::term_after(hard_state.term) } else { hard_state.term };
         // The new branch must be durable before the log departs from the old history.
         history = history.branched_past(stop.take().map(|stop| stop.newer), start.nonce);
         history_file.write(history).and_then(|()| history_file.remove_stop()).map_err(storage)?;
-        alone::force(metadata.node_id, forced, &mut wal, &mut hard_state, &mut applied_state)?;
+        alone::force(
+            metadata.node_id,
+            bootstrap::term_after(reached),
+            forced,
+            &mut wal,
+            &mut hard_state,
+            &mut applied_state,
+        )?;
     }
     let applied = applied_state.applied_index();
     // Entries that `--force-new-cluster` discarded are still on disk.
@@ -435,6 +447,10 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         || !history.is_decided()
         || history.is_restored() && last.0 == bootstrap::BOOTSTRAP_TERM;
     let patience = match is_new || applied_state.is_migrating() {
+        // The archive may still show that the cluster had reached a higher term.
+        true if history.is_decided() && !applied_state.is_migrating() => {
+            Patience { archive_ms: start.patience.archive_ms, ..Patience::default() }
+        }
         true => Patience { archive_ms: start.patience.archive_ms.map(|_| 0), ..Patience::default() },
         false if first_start => Patience { archive_ms: start.patience.archive_ms.map(|_| 0), ..start.patience },
         false => start.patience,
@@ -572,9 +588,14 @@ fn begin(wal: &mut Wal, recovered: &mut Recovered, start: &Start) -> Result<(), 
         let entry = Entry::new(index, 1, EntryKind::ConfChange, change.encode_to_vec().into());
         entries.push(WalEntry { index, term: 1, data: entry.encode() });
     }
+    // A higher term without a vote for itself would mean that the member has followed a leader.
+    let (term, vote) = match start.previous_term.filter(|_| !is_injected(Bug::RestoreForgetsTerm)) {
+        Some(previous) => (bootstrap::term_after(previous), start.member_id),
+        None => (bootstrap::BOOTSTRAP_TERM, 0),
+    };
     let hard_state = match start.initial_members.len() as u64 {
         0 => raftpb::HardState::default(),
-        commit => raftpb::HardState { term: 1, vote: 0, commit },
+        commit => raftpb::HardState { term, vote, commit },
     };
     recovered.state = Some(hard_state.encode_to_vec().into());
     let batch = WalBatch { entries, state: recovered.state.clone(), restart: None };

@@ -8,7 +8,7 @@
 //!
 //! - A member never campaigns with a log that lacks an entry that is known to be committed, and never votes for one.
 //!   Such a log cannot win an ordinary election, so this rule matters only if disks have forgotten entries.
-//! - A starting member waits for evidence only for its [`Patience`].
+//! - A starting member waits for evidence only for its [`Patience`], which progress in reading the archive renews.
 //! - A supersession is recorded in the data directory, and only `--force-new-cluster` ends it.
 
 #[cfg(test)]
@@ -25,8 +25,10 @@ use cetera_state::member::Member;
 use crate::history::History;
 pub use crate::history::stop::{Cause, Stop};
 
-/// How long a starting member waits for its own backup archive, or for another member to read one.
-const ARCHIVE_MS: u64 = 5_000;
+/// How long a starting member waits for the next response from the backup store, or from a member that is reading it.
+pub const ARCHIVE_MS: u64 = 5_000;
+/// The longest wait for other members to read the archive. One that keeps restarting would never finish.
+const RELAY_MS_MAX: u64 = 60_000;
 
 /// How long a starting member waits for evidence before it votes. The default does not wait.
 #[derive(Copy, Clone, Debug, Default)]
@@ -35,7 +37,7 @@ pub struct Patience {
     pub callers_ms: u64,
     /// The wait for the other voters.
     pub voters_ms: u64,
-    /// The wait for the backup archive, or `None` if the member has none.
+    /// The wait for each response from the backup store, or `None` if the member has none.
     pub archive_ms: Option<u64>,
 }
 
@@ -61,6 +63,8 @@ pub struct ArchiveEvidence {
     /// Whether the member completed a linearizable read after these were read.
     pub is_confirmed: bool,
     pub successor: Option<Successor>,
+    /// The highest archived term under the member's cluster ID, if the cluster has just been restored or forced.
+    pub previous_term: u64,
 }
 
 #[derive(Copy, Clone, Debug)]
@@ -129,6 +133,12 @@ pub(crate) struct Evidence {
     /// Whether a member of this history has entries that this one cannot have missed, being its only voter.
     pub(crate) is_outgrown: bool,
     pub(crate) archive: Option<ArchiveEvidence>,
+    /// The elapsed time at which this member last made progress in reading the archive.
+    pub(crate) progress_ms: u64,
+    /// The elapsed time at which another member last said that it was reading the archive.
+    pub(crate) relay_ms: u64,
+    /// Whether configured peers run another cluster. The member only reports this, because either side may be right.
+    pub(crate) has_rival: bool,
     /// Whether this process, or a member that it works with, has found its log to continue the archive. From then on,
     /// other clusters that use the archive cannot stop it.
     pub(crate) is_verified: bool,
@@ -190,18 +200,24 @@ impl Evidence {
     }
 
     fn is_reading_archive(&self, own: &Own) -> bool {
-        !self.is_verified && self.archive.is_none() && self.patience.archive_ms.is_some_and(|ms| own.elapsed_ms < ms)
+        let since_ms = if is_injected(Bug::SlowArchiveIgnored) { 0 } else { self.progress_ms };
+        self.lacks_archive() && self.patience.archive_ms.is_some_and(|ms| own.elapsed_ms < since_ms + ms)
+    }
+
+    fn awaits_relay(&self, own: &Own) -> bool {
+        self.lacks_archive()
+            && own.elapsed_ms < (self.relay_ms + ARCHIVE_MS).min(RELAY_MS_MAX)
+            && self.stamps.values().any(|stamp| stamp.awaits_archive)
+    }
+
+    fn lacks_archive(&self) -> bool {
+        !self.is_verified && self.archive.is_none()
     }
 
     /// Returns the earliest end that `own` may be behind, until the archive is verified.
-    fn archived(&self, own: &Own) -> Option<&ArchiveEnd> {
+    pub(crate) fn archived(&self, own: &Own) -> Option<&ArchiveEnd> {
         let archive = self.archive.as_ref().filter(|_| !self.is_verified)?;
         archive.ends.iter().filter(|end| !has_forked(own, end)).min_by_key(|end| position(end))
-    }
-
-    /// Returns the last index that is known to be archived, until the archive is verified.
-    pub(crate) fn archived_index(&self, own: &Own) -> u64 {
-        self.archived(own).map_or(0, |end| end.index)
     }
 }
 
@@ -257,9 +273,8 @@ fn supersession(evidence: &Evidence, own: &Own) -> Option<Stop> {
 }
 
 fn is_inquiring(evidence: &Evidence, own: &Own) -> bool {
-    let Patience { callers_ms, voters_ms, archive_ms } = evidence.patience;
-    let awaits_relay = archive_ms.is_none() && !evidence.is_verified && own.elapsed_ms < ARCHIVE_MS;
-    if evidence.is_reading_archive(own) || awaits_relay && evidence.stamps.values().any(|stamp| stamp.awaits_archive) {
+    let Patience { callers_ms, voters_ms, .. } = evidence.patience;
+    if evidence.is_reading_archive(own) || evidence.awaits_relay(own) {
         return true;
     }
     let mut others = other_voters(own).peekable();

@@ -12,6 +12,7 @@ mod source;
 mod target;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -26,6 +27,7 @@ use cetera_net::clock;
 use cetera_node::auto::is_replica;
 use cetera_rng::Rng;
 use cetera_state::member::Member;
+use cetera_storage::vfs::{Vfs, read_file, replace_file};
 
 pub(crate) use self::seed::Seed;
 use self::source::NodeSource;
@@ -34,6 +36,8 @@ use crate::bootstrap::Running;
 use crate::metrics;
 use crate::node_thread::NodeHandle;
 
+/// The file in `member/` that names the URL at which the member has seen its archive.
+const URL_FILE: &str = "backup-url";
 /// How often each thread looks for work. It is also the precision of a restore by time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a member checks the others for `--backup-auto-restore`.
@@ -75,11 +79,16 @@ impl Backup {
         Target { settings, store, cipher, .. }: Target,
         config: &Config,
         running: &Running,
+        vfs: &Arc<dyn Vfs>,
     ) -> Result<Backup, String> {
         let url = flags::shown("backup-url", &settings.url);
         log::info!("starting continuous backup", "url" = url, "encrypted" = cipher.is_some());
         let ms = |duration: Duration| duration.as_millis().try_into().unwrap_or(u64::MAX);
+        let (vfs, dir, line) = (Arc::clone(vfs), running.data_dir.member_dir().to_owned(), format!("{url}\n"));
+        let recorded = read_file(vfs.as_ref(), &dir.join(URL_FILE)).ok().flatten();
+        let has_archived = recorded.is_some_and(|it| it == line.as_bytes());
         let options = Options {
+            has_archived,
             interval_ms: ms(settings.interval),
             base_interval_ms: ms(settings.base_interval),
             retention_ms: ms(settings.retention),
@@ -107,6 +116,9 @@ impl Backup {
         backup.spawn("cetera-marks", Backup::sample)?;
         backup.spawn("cetera-archive", Backup::sync)?;
         backup.spawn("cetera-bases", Backup::maintain)?;
+        if !has_archived {
+            backup.spawn("cetera-record", move |backup| backup.record_url(vfs.as_ref(), &dir, &line))?;
+        }
         if backup.auto_restore.is_some() {
             backup.spawn("cetera-flags", Backup::compare_flags)?;
         }
@@ -188,6 +200,19 @@ impl Backup {
                 is_partial.map(|is_partial| metrics::backup::AutoRestore { obstacle, is_partial }),
             );
             self.node.wait_for_end(POLL_INTERVAL);
+        }
+    }
+
+    /// Writes [`URL_FILE`] once the archive exists.
+    fn record_url(&self, vfs: &dyn Vfs, dir: &Path, line: &str) {
+        while self.is_running() && self.archiver.status().timeline.is_none() {
+            self.node.wait_for_end(POLL_INTERVAL);
+        }
+        while self.is_running()
+            && let Err(error) = replace_file(vfs, dir, URL_FILE, line.as_bytes())
+        {
+            log::warning!("cannot record the backup's URL in the data directory", "error" = log::Shown(error));
+            self.node.wait_for_end(REMINDER_INTERVAL);
         }
     }
 

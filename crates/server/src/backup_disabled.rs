@@ -4,7 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cetera_config::Config;
+use cetera_node::auto::BackupEnd;
 use cetera_node::recovery::Start;
+use cetera_state::member::Member;
 use cetera_storage::vfs::Vfs;
 
 use crate::bootstrap::Running;
@@ -23,7 +25,18 @@ impl Target {
         match *self {}
     }
 
-    pub(crate) fn restore(&self, (): &(), _: &Arc<dyn Vfs>, _: &Path, _: &Start) -> Result<u64, String> {
+    pub(crate) fn poll_end(&self) -> Option<BackupEnd> {
+        match *self {}
+    }
+
+    pub(crate) fn restore(
+        &self,
+        (): &(),
+        _: bool,
+        _: &Arc<dyn Vfs>,
+        _: &Path,
+        _: &Start,
+    ) -> Result<(u64, BackupEnd, Vec<Member>), String> {
         match *self {}
     }
 }
@@ -50,7 +63,7 @@ impl Seed {
 pub(crate) enum Backup {}
 
 impl Backup {
-    pub(crate) fn start(target: Target, _: &Config, _: &Running) -> Result<Backup, String> {
+    pub(crate) fn start(target: Target, _: &Config, _: &Running, _: &Arc<dyn Vfs>) -> Result<Backup, String> {
         match target {}
     }
 

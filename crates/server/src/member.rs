@@ -11,6 +11,7 @@ mod local_socket;
 mod parts;
 mod peer_tls;
 mod place;
+mod rivals;
 
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
@@ -190,13 +191,15 @@ impl Member {
         let verdicts =
             auto::monitor::start(&member.running.handle, &member.overview, bootstrap::own_urls(&member.config))?;
         member.place = member.config.is_auto().then(|| Place::new(verdicts, Arc::clone(&machine.vfs)));
+        rivals::watch(&member.running.handle, &member.config)?;
         // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
         }
         let monitor = files.monitor(member.running.handle.clone(), client_tls.iter().chain([&tls]).cloned().collect());
         member.background.extend(monitor.map_err(|error| error.to_string())?);
-        member.backup = target.map(|it| Backup::start(it, &member.config, &member.running)).transpose()?;
+        member.backup =
+            target.map(|it| Backup::start(it, &member.config, &member.running, &machine.vfs)).transpose()?;
         let monitor = memory::monitor(member.running.handle.clone(), member.config.memory_limit);
         member.background.push(monitor.map_err(|error| error.to_string())?);
         let handle = member.peers_handle.clone();

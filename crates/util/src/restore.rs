@@ -89,7 +89,7 @@ fn restore(invocation: &Invocation) -> Result<(), Exit> {
         let snapshot = open(invocation, dir)?;
         let tables = Tables::read(&snapshot).map_err(|error| unreadable(file, error))?;
         log::line("info", None, "Trimming membership information from the backend...", &[]);
-        let start = start(founding);
+        let start = Start { previous_term: Some(tables.meta.term), ..start(founding) };
         let members = start.initial_members.clone();
         recovery::create_restored(vfs, dir, &start, |log| Ok(import::read(log, &snapshot, tables, members, bump)?))
             .map_err(|failed| match failed {

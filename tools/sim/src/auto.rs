@@ -13,6 +13,8 @@ pub(crate) struct Auto {
     pub(crate) creates: bool,
     /// The next creation loses power after this many disk operations.
     pub(crate) crash_next_creation: Option<u64>,
+    /// The machine and start number of the only process that can tell this member that it was dropped.
+    pub(crate) sole_witness: Option<(usize, u32)>,
     /// `None` while no process runs.
     pub(crate) shell: Option<Shell>,
 }

@@ -60,7 +60,7 @@ pub(crate) struct Backup {
     /// The most log that a member retains for the archive.
     pub(crate) log_bytes: u64,
     /// The shortest and longest one-way delay to the store.
-    delay_us: (u64, u64),
+    pub(crate) delay_us: (u64, u64),
     /// The properties of the store that outlast its faults.
     pub(crate) lasting: Faults,
     /// When an outage begins that lasts until the cluster has passed its own checks.

@@ -136,6 +136,8 @@ struct Seen {
 struct Lineage {
     /// Leaders by term.
     leaders: BTreeMap<u64, usize>,
+    /// The term that the cluster had reached before it was restored or forced into this history.
+    previous_term: u64,
     /// The term and digest of each applied entry.
     entries: BTreeMap<u64, (u64, u64)>,
     /// State sums by applied index and finished compaction.
@@ -357,9 +359,26 @@ impl Checks {
         }
     }
 
+    /// Returns the last term in which a member's history had a leader.
+    pub(crate) fn last_term(&mut self, member: usize) -> u64 {
+        self.lineage(member).leaders.keys().next_back().copied().unwrap_or(0)
+    }
+
+    /// Requires every leader of a member's history to have a higher term than this.
+    pub(crate) fn continue_after_term(&mut self, member: usize, term: u64) {
+        let lineage = self.lineage(member);
+        lineage.previous_term = lineage.previous_term.max(term);
+    }
+
     /// Checks a member's newly published state.
     pub(crate) fn check_published(&mut self, member: usize, node: &Node, published: &Published) {
         if published.leader == published.member_id {
+            let (term, previous) = (published.term, self.lineage(member).previous_term);
+            if term <= previous {
+                self.violated(format!(
+                    "terms: member {member} leads term {term} after a recovery from term {previous}"
+                ));
+            }
             let before = *self.lineage(member).leaders.entry(published.term).or_insert(member);
             if before != member {
                 self.violated(format!("term {} has two leaders: members {before} and {member}", published.term));

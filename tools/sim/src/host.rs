@@ -289,10 +289,6 @@ impl Host {
             core.trace.say(core.now_us, &self.name(), || format!("BACKUP flags: {:?}", backup.flags[self.index]));
         }
         wanted.patience = Patience::usual(options.election_ms, 1, wanted.unarchived.is_some());
-        if let Some(backup) = &core.backup {
-            // The simulated store can be far slower than a real one, and a timeout would excuse serving old data.
-            wanted.patience.archive_ms = wanted.patience.archive_ms.map(|ms| ms + backup.reading_us() / 1_000);
-        }
         let opened = self.open(&vfs, wanted);
         let outcome = opened.as_ref().map(|it| it.as_ref().map(|it| it.report.clone())).map_err(ToString::to_string);
         core.trace.note(

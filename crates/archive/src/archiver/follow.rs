@@ -73,6 +73,8 @@ impl Archiver {
             let (file, head) = self.find_head(follower.file.as_ref(), published)?.unzip();
             self.shared().set_head(file.as_ref().map(|file| file.timeline), judged(head));
             (follower.file, follower.survey_at) = (file, now + SURVEY_INTERVAL_MS);
+        } else {
+            self.recheck_presence()?;
         }
         Ok(())
     }
@@ -81,7 +83,9 @@ impl Archiver {
     /// cluster that has written nothing since.
     fn find_head(&self, known: Option<&HeadFile>, published: &Published) -> Result<Option<(HeadFile, Head)>, Failure> {
         let (mut best, mut reached) = (None, None);
-        for (number, timeline) in survey(&*self.store, published)?.own() {
+        let survey = survey(&*self.store, published)?;
+        self.check_presence(survey.is_empty())?;
+        for (number, timeline) in survey.own() {
             if reached >= Some(published.applied_index) {
                 break;
             }
@@ -115,7 +119,10 @@ impl Archiver {
         Ok(match self.source.export() {
             Some(state) if is_current => self.proves(&state, &point).then_some(head),
             // A member that is cut off cannot tell whose head this is, and keeps the last one that it proved.
-            Some(state) if !point.has_forked_from(&state) => before,
+            Some(state) if !point.has_forked_from(&state) => {
+                self.shared().unproven_head = Some(head);
+                before
+            }
             _ => None,
         })
     }

@@ -41,6 +41,8 @@ pub(super) struct Marks {
     samples: VecDeque<Sample>,
     /// The index of the archive's head.
     head: u64,
+    /// The highest head so far. An archive that returns is behind it, and the samples in between are gone.
+    reached: u64,
     /// The last index that is known to be restorable.
     restorable: u64,
     /// The index and elapsed time of the oldest entry that has no sample and is not known to be restorable.
@@ -100,7 +102,7 @@ impl Marks {
 
     /// Drops the samples that the head has reached.
     pub(super) fn set_head(&mut self, index: u64, is_restorable: bool, clock: Clock) {
-        self.head = index;
+        (self.head, self.reached) = (index, self.reached.max(index));
         if is_restorable {
             self.restorable = index;
             self.overdue.take_if(|(overdue, _)| *overdue <= index);
@@ -121,7 +123,12 @@ impl Marks {
 
     /// Returns the samples from index `first` through `last`.
     pub(super) fn between(&self, first: u64, last: u64) -> Vec<Sample> {
-        self.samples.iter().filter(|sample| (first..=last).contains(&sample.mark.index)).copied().collect()
+        let samples = self.samples.iter().filter(|sample| (first..=last).contains(&sample.mark.index));
+        let mut samples: Vec<_> = samples.copied().collect();
+        if let Some(sample) = samples.first_mut() {
+            sample.is_coarse |= first <= self.reached;
+        }
+        samples
     }
 
     pub(super) fn first_after(&self, index: u64) -> Option<u64> {

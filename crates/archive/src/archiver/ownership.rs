@@ -10,7 +10,7 @@ use super::Archiver;
 use super::end::End;
 use super::head::{HeadFile, may_be_write_once};
 use super::shared::Tenure;
-use super::timelines::{Relation, intact, relation};
+use super::timelines::{RECENT_MAX, Relation, cause, intact, relation};
 use crate::records::{self, Cause, Earlier, FORMAT, Head, Hex, Owner, Timeline};
 use crate::succession::{self, Claim, Succession, silence_ms};
 use crate::{Error, Store, catalog, layout};
@@ -94,11 +94,18 @@ impl Entries {
 impl Archiver {
     /// Tells the node what the archive shows about its history. Writes nothing.
     pub(super) fn testify(&self, published: &Published) -> Result<(), Error> {
-        let mut entries = Entries::read(&*self.store, published, true)?;
+        let evidence = self.inquiry.attempt(|store| Self::read_evidence(store, published))?;
+        let is_confirmed = !evidence.ends.is_empty() && self.source.published().leader != 0 && self.source.confirm();
+        self.source.testify(ArchiveEvidence { is_confirmed, ..evidence });
+        Ok(())
+    }
+
+    fn read_evidence(store: &dyn Store, published: &Published) -> Result<ArchiveEvidence, Error> {
+        let mut entries = Entries::read(store, published, true)?;
         let Succession { guests, .. } = Succession::of(&entries.claims());
         let mut ends = Vec::new();
         for (at, entry) in entries.0.iter_mut().enumerate().rev().filter(|(_, it)| it.relation == Relation::Own) {
-            let end = End::read(&*self.store, entry.number, entry.timeline.clone())?;
+            let end = End::read(store, entry.number, entry.timeline.clone())?;
             let (mark, epoch) = end.last().unwrap_or_default();
             let (index, revision) = (mark.index, mark.revision);
             ends.push(ArchiveEnd { timeline: entry.number, epoch: epoch.map(Into::into), index, revision });
@@ -107,11 +114,11 @@ impl Archiver {
             }
         }
         if let Some(last) = entries.0.last_mut().filter(|last| last.relation != Relation::Own) {
-            last.head = HeadFile::new((last.number, last.timeline.id)).read(&*self.store, true)?;
+            last.head = HeadFile::new((last.number, last.timeline.id)).read(store, true)?;
         }
-        let is_confirmed = !ends.is_empty() && self.source.published().leader != 0 && self.source.confirm();
-        self.source.testify(ArchiveEvidence { ends, is_confirmed, successor: entries.successor() });
-        Ok(())
+        let is_recovered = ends.is_empty() && cause(published.history.history) != Cause::Bootstrap;
+        let previous_term = if is_recovered { highest_term(store, published.cluster_id)? } else { 0 };
+        Ok(ArchiveEvidence { ends, is_confirmed: false, successor: entries.successor(), previous_term })
     }
 
     /// Returns whether another history has taken the place of this member's.
@@ -189,7 +196,7 @@ impl Archiver {
 
     fn take_over(&self, tenure: &Tenure, claims: &[Claim], own: usize) -> Result<(), Error> {
         let (path, record) = (layout::owner(tenure.number), Owner { timeline_id: tenure.timeline.id });
-        match self.store.put(&path, records::encode(&record)) {
+        match self.guarded(tenure.id()).put(&path, records::encode(&record)) {
             Err(error)
                 if may_be_write_once(&error)
                     && succession::is_owner(&*self.store, tenure.number, &tenure.timeline)? => {}
@@ -206,6 +213,19 @@ impl Archiver {
         }
         Ok(())
     }
+}
+
+/// Returns the highest term in the recent timelines of a cluster ID, or 0.
+fn highest_term(store: &dyn Store, cluster_id: u64) -> Result<u64, Error> {
+    let mut term = 0;
+    for number in catalog::numbers(store)?.into_iter().rev().take(RECENT_MAX) {
+        let timeline = intact(records::read::<Timeline>(store, &layout::timeline(number)))?;
+        let Some(timeline) = timeline.filter(|timeline| timeline.cluster_id.0 == cluster_id) else { continue };
+        let head = HeadFile::new((number, timeline.id)).read(store, true)?;
+        let epoch = head.and_then(|head| head.epoch).or(timeline.start.and_then(|start| start.epoch));
+        term = term.max(epoch.map_or(0, |epoch| epoch.term));
+    }
+    Ok(term)
 }
 
 /// Returns whether a restore would choose the contender at `own` although it is not the owner yet.

@@ -31,6 +31,7 @@ impl Archiver {
     pub(super) fn resume(&self, claims: &mut Claims, term: u64, may_wait: bool) -> Result<(), Failure> {
         for _ in 0..CLAIM_ATTEMPTS {
             let survey = survey(&*self.store, &self.source.published())?;
+            self.check_presence(survey.is_empty())?;
             let end = match self.search(&survey)? {
                 Search::Found(end) => Some(*end),
                 Search::None { is_unproven: true } if may_wait => return Ok(()),

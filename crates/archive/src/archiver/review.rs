@@ -10,7 +10,7 @@ use super::timelines::intact;
 use crate::catalog::{Base, Catalog};
 use crate::chunk::Chunk;
 use crate::layout::{self, BaseName, ChunkName};
-use crate::records::{self, Manifest, Mark, Timeline};
+use crate::records::{self, Manifest, Mark};
 use crate::{Error, retention};
 
 /// Chunks overlap only after a leader change or a failed upload. One that is forgotten is read again.
@@ -62,22 +62,13 @@ impl Archiver {
             Some(path) => intact(records::read::<Manifest>(&*self.store, &path))?.is_some(),
             None => true,
         };
-        Ok(has_base && self.has_record(tenure)?)
+        Ok(has_base && self.check_identity(tenure.id())?)
     }
 
     /// Loads the catalog, verifies the newest base if necessary, and updates the head's summary. If the timeline's
     /// record is gone or its log has forked, this ends the tenure and returns `None`.
     pub(super) fn review(&self, checked: &mut Checked, tenure: &Tenure) -> Result<Option<Review>, Error> {
-        if !self.has_record(tenure)? {
-            let mut shared = self.shared();
-            if shared.leave(tenure.id()) {
-                shared.lost_ms = Some(shared.clock.now_ms);
-                let path = layout::timeline(tenure.number);
-                shared.warn(format!(
-                    "{path} was deleted from the backup archive or replaced, so its timeline ends unless the file \
-                     returns; check that the archive is mounted"
-                ));
-            }
+        if !self.check_identity(tenure.id())? {
             return Ok(None);
         }
         let mut catalog = Catalog::load(&*self.store, tenure.number, tenure.timeline.clone())?;
@@ -167,11 +158,6 @@ impl Archiver {
     pub(super) fn note_damage(&self, checked: &mut Checked, name: BaseName, error: &Error) {
         checked.damaged.push(name);
         self.shared().warn(format!("a base backup cannot be restored: {error}"));
-    }
-
-    fn has_record(&self, tenure: &Tenure) -> Result<bool, Error> {
-        let record = intact(records::read::<Timeline>(&*self.store, &layout::timeline(tenure.number)))?;
-        Ok(record.is_some_and(|record| record.id == tenure.timeline.id))
     }
 
     /// Reads a base back, unless a member has done so within the base interval. Returns when that was done.

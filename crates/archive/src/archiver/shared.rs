@@ -80,6 +80,12 @@ pub(super) struct Shared {
     pub(super) is_sync_requested: bool,
     /// When the timeline's record was found to be gone. The next timeline reports that as a gap.
     pub(super) lost_ms: Option<u64>,
+    /// Whether this process has seen a timeline of its history.
+    pub(super) has_archived: bool,
+    /// See [`Status::is_missing`].
+    pub(super) is_missing: bool,
+    /// See [`Status::unproven_head`].
+    pub(super) unproven_head: Option<Head>,
     /// The number of the last timeline that another cluster has also written to, or 0.
     pub(super) forked: u32,
     /// The elapsed time at which the member is next told what to retain.
@@ -104,6 +110,9 @@ impl Shared {
             testified: None,
             is_sync_requested: false,
             lost_ms: None,
+            has_archived: false,
+            is_missing: false,
+            unproven_head: None,
             forked: 0,
             retain_at: 0,
             uploaded_bytes: 0,
@@ -122,6 +131,7 @@ impl Shared {
             self.marks.set_head(head.mark.index, head.restorable, self.clock);
         }
         self.archived = head.as_ref().map_or(0, |head| head.mark.index);
+        self.has_archived |= timeline.is_some();
         (self.timeline, self.head) = (timeline, head);
     }
 
@@ -200,6 +210,8 @@ impl Shared {
             lag_ms,
             failure,
             errors: self.errors,
+            is_missing: self.is_missing,
+            unproven_head: self.unproven_head.clone(),
             uploaded_bytes: self.uploaded_bytes,
             is_overdue: lag_ms > interval_ms.saturating_mul(2).saturating_add(allowed_ms),
         }

@@ -13,11 +13,11 @@ use super::marks::Sample;
 use super::ownership::Ownership;
 use super::shared::Tenure;
 use super::timelines::Claims;
-use crate::Error;
 use crate::chunk::{self, Chunk, Header};
 use crate::layout::ChunkName;
 use crate::records::{Epoch, Head, Hex, Mark};
 use crate::status::Failure;
+use crate::{Error, Store as _};
 
 /// The state that only [`Archiver::sync`] uses.
 #[derive(Default)]
@@ -86,10 +86,14 @@ impl Archiver {
     }
 
     /// Ends the tenure if another member has written the head. That is a deposed leader, whose log this one continues,
-    /// or the leader of a copy of the cluster.
+    /// or the leader of a copy of the cluster. The tenure also ends if the store now holds another archive.
     fn check_head(&self, stream: &mut Stream) -> Result<(), Error> {
         let Some(Tenure { mut file, run, .. }) = self.shared().tenure.clone() else { return Ok(()) };
         let stored = file.read(&*self.store, false)?;
+        if stored.is_none() && !self.check_identity(file.timeline)? {
+            return Ok(());
+        }
+        self.recheck_presence()?;
         let mut shared = self.shared();
         let is_own = stored.is_none() || stored == shared.head || stored == stream.unconfirmed;
         let Some(tenure) = shared.tenure_in(run) else { return Ok(()) };
@@ -176,7 +180,7 @@ impl Archiver {
 
     /// Stores a chunk. A write-once store refuses a retry if the failed attempt took effect, which is not an error.
     pub(super) fn put_chunk(&self, timeline: (u32, Hex), name: ChunkName, data: Bytes) -> Result<(), Error> {
-        match self.store.put(&name.path(timeline.0), data) {
+        match self.guarded(timeline).put(&name.path(timeline.0), data) {
             Err(error) if may_be_write_once(&error) && Chunk::read(&*self.store, timeline, name).is_ok() => Ok(()),
             stored => Ok(stored?),
         }
@@ -239,7 +243,7 @@ impl Archiver {
         let Some(tenure) = self.shared().tenure.clone() else { return Ok(()) };
         let (head, mut file) = (tenure.next_head(), tenure.file.clone());
         stream.unconfirmed = Some(head.clone());
-        let bytes = file.write(&*self.store, &head)?;
+        let bytes = file.write(&self.guarded(tenure.id()), &head)?;
         let mut shared = self.shared();
         // A review may have left the timeline in the meantime.
         let Some(current) = shared.tenure.as_mut().filter(|current| current.id() == tenure.id()) else { return Ok(()) };

@@ -2,7 +2,9 @@
 
 mod bases;
 mod encryption;
+mod inquiry;
 mod log;
+mod mounts;
 mod ownership;
 mod stores;
 mod timelines;

@@ -15,7 +15,7 @@ use crate::succession::{self, Claim};
 use crate::{Error, Store, layout};
 
 /// A member considers this many of the newest timelines, and older ones only until it finds its own history.
-const RECENT_MAX: usize = 8;
+pub(super) const RECENT_MAX: usize = 8;
 
 /// The timelines of an archive, as they concern one member.
 pub(super) struct Survey {
@@ -35,6 +35,10 @@ pub(super) enum Relation {
 }
 
 impl Survey {
+    pub(super) fn is_empty(&self) -> bool {
+        self.last == 0
+    }
+
     /// Returns the timelines with the member's history and cluster ID, newest first.
     pub(super) fn own(&self) -> impl Iterator<Item = &(u32, Timeline)> {
         self.recent.iter().filter(|(_, relation)| *relation == Relation::Own).map(|(timeline, _)| timeline)
@@ -79,7 +83,7 @@ pub(super) fn relation(timeline: &Timeline, published: &Published) -> Relation {
 }
 
 /// Returns the reason that a history has no timeline yet.
-fn cause(history: History) -> Cause {
+pub(super) fn cause(history: History) -> Cause {
     match history {
         History { branch: 1.., .. } => Cause::ForceNewCluster,
         _ if history.is_restored() => Cause::Restore,
@@ -173,6 +177,7 @@ impl Archiver {
             }),
         };
         drop((shared, state));
+        self.record_absence(survey)?;
         claims.attempted = Some(timeline.id);
         match self.store.create(&layout::timeline(number), records::encode(&timeline)) {
             Ok(()) => Ok(Some(End::empty(number, timeline))),

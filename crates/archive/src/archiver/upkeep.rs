@@ -11,7 +11,7 @@ use crate::base::{self, Label};
 use crate::catalog::{Base, Catalog};
 use crate::layout::BaseName;
 use crate::store::StoreErrorKind;
-use crate::{Error, layout, retention};
+use crate::{Error, Store as _, layout, retention};
 
 /// A review lists every chunk, which takes over a hundred requests for a week of backups.
 const REVIEW_INTERVAL_MS: u64 = 10 * 60_000;
@@ -190,7 +190,7 @@ impl Archiver {
         }
         // Even a failed attempt may have completed the base.
         upkeep.reviewed = None;
-        let (store, cipher) = (&*self.store, self.cipher.as_deref());
+        let (store, cipher) = (&self.guarded(tenure.id()), self.cipher.as_deref());
         let name = BaseName { index: state.applied_index, id: label.id };
         let written = base::write(store, cipher, tenure.id(), &state, label, &mut || self.may_export(repairs));
         drop(state);

@@ -43,7 +43,8 @@ pub fn create_member_at(
     dir: &Path,
     start: &Start,
 ) -> Result<Created, Error> {
-    let restored = restore(reader, archive, None, target)?;
+    let mut restored = restore(reader, archive, None, target)?;
+    restored.raise_term(archive);
     let file = reader.vfs.create(&reader.scratch.join(BASE_FILE)).map_err(scratch_error)?;
     snapshot::write(&restored.state, &mut Appender(file.as_ref(), 0), &mut |_| Ok(())).map_err(scratch_error)?;
     let (revision, members) = (restored.state.view.revision(), restored.state.members.to_vec());
@@ -76,6 +77,7 @@ pub fn create_member_from(
 fn import_member(vfs: &Arc<dyn Vfs>, file: Arc<dyn File>, bump: u64, dir: &Path, start: &Start) -> Result<u64, Error> {
     let database = Database::open(file).map_err(Error::other)?;
     let tables = Tables::read(&database).map_err(Error::other)?;
+    let start = &Start { previous_term: Some(tables.meta.term), ..start.clone() };
     let mut origin = 0;
     let created = recovery::create_restored(vfs, dir, start, |log| {
         let state = import::read(log, &database, tables, start.initial_members.clone(), bump);

@@ -44,7 +44,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let unwritable = |error: io::Error| Exit::error(format!("cannot write {}: {error}", output.display()));
     let staging = Scratch::create(dir).map_err(unwritable)?;
     let scratch = session::scratch(invocation, dir)?;
-    let restored = restore::restore(&session.reader(&scratch), &load(&session, target)?, session.timeline, target)?;
+    let archive = load(&session, target)?;
+    let mut restored = restore::restore(&session.reader(&scratch), &archive, session.timeline, target)?;
+    restored.raise_term(&archive);
     let replay_time = session.take_replay_time();
     let size = write(&restored, &staging, &output, &session.progress).map_err(unwritable)?;
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(unwritable)?;

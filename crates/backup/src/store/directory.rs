@@ -72,6 +72,10 @@ impl Backend for Directory {
         })
     }
 
+    fn is_mountable(&self) -> bool {
+        true
+    }
+
     fn part_bytes(&self) -> usize {
         PART_BYTES
     }

@@ -1,6 +1,7 @@
 //! Provokes the conditions of the continuous backup, and of a leader that drops a duty.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use cetera_node::conditions::Condition as C;
@@ -10,6 +11,7 @@ use cetera_testbed::{Cluster, Member};
 
 use super::signals::compare_status;
 use super::{AUTO, Trial, await_agreement, prepare, restore, save};
+use crate::programs::CETERA;
 
 const FLAGS: [&str; 2] = [AUTO, "--backup-interval=100ms"];
 
@@ -72,4 +74,26 @@ pub(super) fn a_leader_lacks_flags(trial: &mut Trial) {
     cluster.move_leader(1);
     trial.clears(member, &stopped);
     trial.clears(member.start_with(&flags), &[C::FlagsDiffer]);
+}
+
+pub(super) fn the_volume_is_mounted_late(trial: &mut Trial) {
+    let cluster = prepare(1, &FLAGS);
+    let (member, url, path) = (&cluster[0], url_flag(&cluster), |name| cluster.dir.path().join(name));
+    // Replacing a link has the same effect on the path as a mount.
+    let mount = |name| {
+        fs::create_dir_all(path(name)).and_then(|()| symlink(path(name), path("link"))).expect("create a link");
+        fs::rename(path("link"), path("backup")).expect("replace the link");
+    };
+    mount("volume");
+    archive_a_write(member.start_with(&[&url]));
+    member.await_log("took and verified a base backup");
+    eventually("the record of the URL", || fs::metadata(member.data_dir().join("member/backup-url")));
+    member.stop();
+    mount("bare");
+    archive_a_write(member.start_with(&[&url]));
+    trial.shows(member, &[C::BackupMissing]);
+    mount("volume");
+    trial.clears(member, &[C::BackupMissing]);
+    archive_a_write(member);
+    succeed(Command::new(CETERA).args(["backup", "verify", &format!("file://{}", path("volume").display())]));
 }

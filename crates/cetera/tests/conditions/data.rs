@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 use cetera_node::conditions::Condition as C;
 use cetera_proto::etcdserverpb::{AlarmRequest, AlarmType, RangeRequest};
 use cetera_testbed::etcd::etcd_cluster;
+use cetera_testbed::shell::succeed;
 use cetera_testbed::wait::eventually;
 use cetera_testbed::{Cluster, Member};
 
 use super::{Trial, restore, save, start};
 use crate::ctl::Ctl as _;
 use crate::programs::CETERA;
+use crate::programs::Implementation::Cetera;
 
 const VICTIM: &str = "the value to damage";
 
@@ -77,6 +79,16 @@ pub(super) fn one_member_has_other_data(trial: &mut Trial) {
     trial.shows(&cluster[1], &[C::HistoryConflict]);
     cluster[1..].iter().for_each(|other| restore(other, &snapshot));
     trial.clears(member, &[C::Isolated, C::HistoryConflict]);
+}
+
+pub(super) fn one_member_is_restored_with_default_flags(trial: &mut Trial) {
+    let cluster = start(3, &[]);
+    let (member, snapshot) = (&cluster[0], save(&cluster[0]));
+    member.wipe();
+    succeed(Cetera.restore(&snapshot).arg("--data-dir").arg(member.data_dir()));
+    trial.shows(member.start(), &[C::ClusterConflict]);
+    cluster[1].kill();
+    trial.clears(member, &[C::ClusterConflict]);
 }
 
 pub(super) fn a_member_is_fenced_during_a_migration(trial: &mut Trial) {

@@ -1,5 +1,6 @@
 //! Decides what a process without data does: join a cluster, bootstrap one, or wait.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cetera_bugs::{Bug, is_injected};
@@ -9,10 +10,10 @@ use cetera_state::EMPTY_ORIGIN;
 use cetera_state::member::Member;
 
 use super::admission::{JoinReply, OTHER_PROCESS, Outcome, Policy, REPLICA_UNSUPPORTED};
+use super::advice::{NO_QUORUM, recovery_advice};
 use super::compression::CompressionReport;
 use super::protection::check_founders;
-use super::report::{Phase, Report, Silence, Survey, label};
-use super::status::recovery_advice;
+use super::report::{BackupEnd, Phase, Report, Silence, Survey, label, overlap};
 
 /// The election timeouts before a bootstrap, in which members that the list omits can dial this process.
 const LISTENING_ELECTIONS: u64 = 1;
@@ -77,8 +78,14 @@ pub struct Applicant {
     started_ms: u64,
     /// The URLs of unlisted members that dialed this process, and when they last did.
     callers: BTreeMap<String, u64>,
-    /// The URLs of other members of this process's cluster, which the list may omit.
-    learned: BTreeSet<String>,
+    /// The URLs and names of other members of this process's cluster, which the list may omit.
+    learned: BTreeMap<String, String>,
+    /// The members that the restored backup has and the list omits. They may have newer data.
+    archived: Vec<Member>,
+    /// Whether members with data but no leader held this process back in the last survey.
+    needs_backup: bool,
+    /// See [`Applicant::has_witness`].
+    has_witness: bool,
     /// Whether the cluster is known to have existed.
     knows_data: bool,
     /// When the last preparation ended, and its origin or problem.
@@ -102,8 +109,20 @@ impl Applicant {
             compression: Some(CompressionReport::default()),
             ..Report::default()
         };
-        let (callers, learned, knows_data) = (BTreeMap::new(), BTreeSet::new(), plan.was_removed);
-        Applicant { plan, report, rng, started_ms: now_ms, callers, learned, knows_data, prepared: None }
+        let (callers, learned, knows_data) = (BTreeMap::new(), BTreeMap::new(), plan.was_removed);
+        Applicant {
+            plan,
+            report,
+            rng,
+            started_ms: now_ms,
+            callers,
+            learned,
+            archived: Vec::new(),
+            needs_backup: false,
+            has_witness: false,
+            knows_data,
+            prepared: None,
+        }
     }
 
     /// Reports how this process would protect the data. `policy` is the one that it would have as a leader.
@@ -122,7 +141,33 @@ impl Applicant {
 
     /// Returns the URLs to survey, including this process's own.
     pub fn urls(&self) -> BTreeSet<String> {
-        self.listed_urls().chain(&self.learned).chain(self.callers.keys()).cloned().collect()
+        let archived = self.archived.iter().flat_map(|member| &member.peer_urls);
+        self.listed_urls().chain(self.learned.keys()).chain(self.callers.keys()).chain(archived).cloned().collect()
+    }
+
+    /// Returns whether the shell should read the backup, if there is one, and call [`Applicant::inspected`].
+    pub fn needs_backup(&self) -> bool {
+        self.needs_backup
+    }
+
+    /// Returns whether a member of the archived cluster confirms that it has no leader, and that it had a member here.
+    pub fn has_witness(&self) -> bool {
+        self.has_witness
+    }
+
+    /// Takes the end of the backup, or `None` if it has not been read.
+    pub fn inspected(&mut self, end: Option<BackupEnd>) {
+        (self.report.has_backup, self.report.backup) = (Some(true), end);
+    }
+
+    /// Takes the end and the members of a backup that was restored automatically. [`Applicant::prepared`] follows.
+    pub fn staged(&mut self, end: BackupEnd, members: Vec<Member>) {
+        self.inspected(Some(end));
+        let is_listed = |member: &Member| self.plan.members.iter().any(|it| overlap(&it.peer_urls, &member.peer_urls));
+        let (listed, mut omitted): (Vec<_>, Vec<_>) = members.into_iter().partition(is_listed);
+        // A list without any archived member describes a move to other hosts. A member without client URLs never ran.
+        omitted.retain(|member| !listed.is_empty() && !member.client_urls.is_empty());
+        self.archived = omitted;
     }
 
     /// Records that a member with these peer URLs dialed this process.
@@ -141,7 +186,10 @@ impl Applicant {
     pub fn decide(&mut self, survey: &Survey, now_ms: u64) -> Step {
         self.callers.retain(|_, called_ms| now_ms < *called_ms + CALLER_MS);
         let holders = self.holders(survey);
-        let decided = match holders.is_empty() {
+        self.learn(&holders);
+        self.needs_backup = false;
+        self.has_witness = holders.iter().any(|(_, it)| self.is_covered(it) && it.lists(&self.report.peer_urls));
+        let decided = match holders.iter().all(|(_, holder)| self.is_covered(holder)) {
             true if self.plan.is_replica => Err(self.without_cluster(survey).to_owned()),
             true => self.bootstrap(survey, now_ms),
             false => self.join(&holders, survey),
@@ -170,7 +218,8 @@ impl Applicant {
             Ok(EMPTY_ORIGIN) if self.knows_data => refuse("it has seen this cluster with data", "restart the members"),
             result => result,
         };
-        self.report.origin = *result.as_ref().unwrap_or(&0);
+        // The others act on the origin, so it is withheld until the omitted members have been asked.
+        self.report.origin = if self.archived.is_empty() { *result.as_ref().unwrap_or(&0) } else { 0 };
         self.prepared = Some((now_ms, result));
     }
 
@@ -207,25 +256,47 @@ impl Applicant {
     /// Returns the peers that may hold data. A caller counts only if it lists this process, because it may be dialing an
     /// address that its cluster no longer owns.
     fn holders<'a>(&self, survey: &'a Survey) -> Vec<(&'a String, &'a Report)> {
-        let is_known = |url: &String| self.listed_urls().chain(&self.learned).any(|known| known == url);
+        let is_known = |url: &String| self.listed_urls().chain(self.learned.keys()).any(|known| known == url);
         let members = survey.reports().filter(|(_, report)| report.phase() == Phase::Member);
-        members.filter(|(url, report)| is_known(url) || report.lists(&self.report.peer_urls)).collect()
+        let is_archived = |url: &String, report: &Report| {
+            self.archived.iter().any(|it| it.id == report.member_id && it.peer_urls.contains(url))
+        };
+        members
+            .filter(|(url, report)| is_known(url) || is_archived(url, report) || report.lists(&self.report.peer_urls))
+            .collect()
+    }
+
+    /// Remembers the members that have data, and their leaders.
+    fn learn(&mut self, holders: &[(&String, &Report)]) {
+        self.knows_data |= !holders.is_empty();
+        for (url, report) in holders {
+            let leader = report.member(report.leader).into_iter();
+            let leader = leader.flat_map(|it| it.peer_urls.iter().map(move |url| (url.clone(), it.label())));
+            self.learned.extend(leader.chain([((*url).clone(), report.label())]).take(URLS_MAX - self.learned.len()));
+        }
+    }
+
+    /// Returns whether the listed members can restore the backup without `holder`, and lose none of its data.
+    fn is_covered(&self, holder: &Report) -> bool {
+        let order = self.report.backup.as_ref().and_then(|backup| backup.compare(holder));
+        let is_listed = self.listed_urls().any(|url| holder.peer_urls.contains(url));
+        order.is_some_and(Ordering::is_ge) && holder.leader == 0 && !holder.is_forcing && !is_listed
     }
 
     fn join(&mut self, holders: &[(&String, &Report)], survey: &Survey) -> Result<Step, String> {
-        (self.knows_data, self.prepared, self.report.origin) = (true, None, 0);
-        for (url, report) in holders {
-            let leader_urls = report.member(report.leader).into_iter().flat_map(|leader| &leader.peer_urls);
-            self.learned.extend(leader_urls.chain([*url]).take(URLS_MAX - self.learned.len()).cloned());
-        }
+        (self.prepared, self.report.origin) = (None, 0);
         let led = holders.iter().filter(|(_, report)| report.leader != 0);
         let Some((url, leader)) = led.clone().max_by_key(|(_, report)| (report.has_quorum, report.last_term)) else {
             if is_injected(Bug::WipedMemberKeepsId) {
                 return Ok(Step::Bootstrap);
             }
-            let advice = recovery_advice(holders.iter().map(|(_, report)| *report));
-            return Err(format!("It cannot join, because the cluster has data but no quorum. {advice}"));
+            self.needs_backup = true;
+            let empty = survey.reports().filter(|(_, report)| report.phase() == Phase::Empty);
+            let reports: Vec<_> = holders.iter().copied().chain(empty).map(|it| it.1).chain([&self.report]).collect();
+            return Err(format!("{NO_QUORUM} {}", recovery_advice(&reports)));
         };
+        // The cluster is running, so the backup and its members will change.
+        (self.report.backup, self.archived) = (None, Vec::new());
         if let Some((_, other)) = led.clone().find(|(_, report)| !report.shares_history(leader)) {
             return Err(format!(
                 "It cannot join, because {} and {} belong to different clusters. Correct --initial-cluster, or stop \
@@ -259,6 +330,7 @@ impl Applicant {
 
     fn bootstrap(&mut self, survey: &Survey, now_ms: u64) -> Result<Step, String> {
         let peers = self.empty_peers(survey)?;
+        self.check_omitted(survey).inspect_err(|_| self.report.origin = 0)?;
         if now_ms < self.started_ms + LISTENING_ELECTIONS * self.plan.election_ms {
             return Err(LOOKING.to_owned());
         }
@@ -273,7 +345,8 @@ impl Applicant {
             self.report.origin = 0;
             return Ok(Step::Prepare);
         };
-        if let Some(peer) = differs(result.clone()?) {
+        self.report.origin = result.clone()?;
+        if let Some(peer) = differs(self.report.origin) {
             return Err(format!(
                 "It would start from other data than {}. Give every member the same backup flags or restore the same \
                  snapshot on each, and stop any cluster that still writes to the backup.",
@@ -290,7 +363,23 @@ impl Applicant {
         }
     }
 
-    /// Returns the other listed members, if all of them describe the same new cluster and no other member may have data.
+    /// Fails if a known member that the list omits does not respond, because it may have the newest data.
+    fn check_omitted(&self, survey: &Survey) -> Result<(), String> {
+        let is_silent = |url: &String| survey.of(std::slice::from_ref(url)).is_err();
+        let learned = self.learned.iter().filter(|(url, _)| is_silent(url)).map(|(_, name)| name.clone());
+        let archived = self.archived.iter().filter(|member| survey.of(&member.peer_urls).is_err());
+        match learned.chain(archived.map(|member| label(&member.name, member.id))).min() {
+            Some(name) => Err(format!(
+                "It is waiting for {name}, which is unreachable and may have newer data than any backup. Start {name}, \
+                 on an empty data directory if its data is lost. If its host is gone for good, restore a backup \
+                 manually."
+            )),
+            None if self.callers.keys().any(is_silent) => Err(UNKNOWN_CALLER.to_owned()),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the other listed members, if all of them describe the same new cluster.
     fn empty_peers<'a>(&self, survey: &'a Survey) -> Result<Vec<&'a Report>, String> {
         let (mut peers, mut problems) = (Vec::new(), Vec::new());
         for member in &self.plan.members {
@@ -321,10 +410,6 @@ impl Applicant {
             };
             problems.push(format!("{} {problem}", label(&member.name, member.id)));
         }
-        let mut unlisted = self.learned.iter().chain(self.callers.keys());
-        if problems.is_empty() && unlisted.any(|url| survey.of(std::slice::from_ref(url)).is_err()) {
-            problems.push("a member that --initial-cluster omits is unreachable".to_owned());
-        }
         if problems.is_empty() {
             return Ok(peers);
         }
@@ -337,6 +422,8 @@ impl Applicant {
 }
 
 const LOOKING: &str = "It is looking for its cluster.";
+const UNKNOWN_CALLER: &str = "It is waiting, because a member that --initial-cluster omits is unreachable but has called \
+                              it. Its log has that member's address. Make it reachable, or stop it.";
 const PREPARING: &str = "It is preparing to start the cluster, from the backup if there is one.";
 const MIGRATING: &str = "Members do not join automatically during a migration from etcd. Remove any member that it \
                          replaces, add it manually, and start it with --initial-cluster-state=existing.";

@@ -1,5 +1,6 @@
 //! Defines the report in which a process describes itself to the other members. It is sent as a protobuf message.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use cetera_bugs::{Bug, is_injected};
@@ -149,6 +150,48 @@ pub struct Report {
     /// Whether it has `--auto-compaction-retention`.
     #[prost(bool, optional, tag = "45")]
     pub has_compaction: Option<bool>,
+    /// The end of the continuous backup, if the process has read it while it had no leader.
+    #[prost(message, optional, tag = "70")]
+    pub backup: Option<BackupEnd>,
+}
+
+/// The latest state in a continuous backup. The default describes an empty archive.
+#[derive(Clone, Eq, PartialEq, prost::Message)]
+pub struct BackupEnd {
+    #[prost(fixed64, tag = "1")]
+    pub cluster_id: u64,
+    /// The text of a [`History`].
+    #[prost(string, tag = "2")]
+    pub history: String,
+    /// The last entry has at least this term.
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+    #[prost(uint64, tag = "4")]
+    pub index: u64,
+    #[prost(int64, tag = "5")]
+    pub revision: i64,
+}
+
+impl BackupEnd {
+    /// Describes a backup of the history of `member`.
+    pub fn of(member: &Report, term: u64, index: u64, revision: i64) -> BackupEnd {
+        BackupEnd { cluster_id: member.cluster_id, history: member.history().to_string(), term, index, revision }
+    }
+
+    /// Compares the backup with a member's data. Returns `None` if their histories differ.
+    pub(super) fn compare(&self, member: &Report) -> Option<Ordering> {
+        let history = History::parse(&self.history).filter(|_| self.cluster_id == member.cluster_id)?;
+        history.conflict_with(member.history()).is_none().then(|| {
+            if member.revision > self.revision {
+                Ordering::Less
+            } else if member.last_term < self.term {
+                // Any further entries in its log were never committed.
+                Ordering::Greater
+            } else {
+                self.index.cmp(&member.last_index)
+            }
+        })
+    }
 }
 
 /// The widest scope in which a member listens without TLS.

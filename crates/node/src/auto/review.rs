@@ -58,9 +58,9 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
     if own.is_stopped {
         return Verdict::Stay;
     }
-    let is_rival = |other: &Report| !other.shares_history(own) && other.lists(urls) && !supersedes(own, other);
+    let contests = |other: &Report| !other.shares_history(own) && other.lists(urls) && !supersedes(own, other);
     // The other cluster may be electing, especially if its leader was at this address.
-    match survey.reports().find(|(_, other)| is_rival(other) && (other.has_quorum || majority_responds(other, survey)))
+    match survey.reports().find(|(_, other)| contests(other) && (other.has_quorum || majority_responds(other, survey)))
     {
         Some((_, other)) if !holds_nothing => Verdict::Foreign(format!(
             "Its data ({}) is from a different cluster or history than that of {} ({}), whose cluster \
@@ -72,6 +72,12 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
         )),
         _ => Verdict::Stay,
     }
+}
+
+/// Returns whether `peer`, which the member at `urls` has in `--initial-cluster`, serves a second store. A member
+/// without `auto` reports that.
+pub fn is_rival(own: &Report, urls: &[String], peer: &Report) -> bool {
+    peer.leader != 0 && !peer.shares_history(own) && (peer.lists(urls) || own.history().is_restored())
 }
 
 /// Returns whether most voters follow `leader` with sound data, not counting `own`.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use cetera_proto::etcdserverpb::AlarmType;
 use cetera_rng::member_id::is_automatic;
 
+use super::advice::{NO_QUORUM, describe_conflict, recovery_advice};
 use super::compression;
 use super::report::{Listed, Phase, Report, Silence, Survey};
 use super::warnings::{self, Topic, Warning};
@@ -336,7 +337,7 @@ fn describe_empty(report: &Report) -> String {
 fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>) {
     let outage = |text: String| Finding::new(Condition::NoQuorum, text);
     let holders = reports.iter().copied().filter(|report| report.phase() == Phase::Member);
-    let Some(newest) = newest(holders.clone()) else {
+    let Some(newest) = holders.clone().max_by_key(|report| report.rank()) else {
         let describe = |report: &&Report| match report.phase() {
             Phase::Empty => describe_empty(report),
             _ => format!("{} is waiting for the other initial members.", report.label()),
@@ -351,7 +352,7 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>
     }
     if !holders.clone().all(|report| report.shares_history(newest)) {
         let summary = "The cluster is not available: it has no leader.".to_owned();
-        return (summary, vec![Finding::new(Condition::HistoryConflict, recovery_advice(holders))]);
+        return (summary, vec![Finding::new(Condition::HistoryConflict, recovery_advice(reports))]);
     }
     let voters: Vec<&Listed> = newest.members.iter().filter(|member| !member.is_learner).collect();
     let absence = |voter: &&Listed| {
@@ -395,49 +396,20 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>
             let text = "This is the view of a read replica, which may only be cut off. Check the voters first.";
             findings.push(outage(text.to_owned()));
         }
+        // These may be restoring the backup, or waiting for another member before they do.
+        let empty = reports.iter().filter(|it| it.phase() == Phase::Empty && it.backup.is_some());
+        findings.extend(empty.filter(|it| !it.problem.starts_with(NO_QUORUM)).map(|it| outage(describe_empty(it))));
         let is_expired = |it: &Warning| it.topic() == Topic::PeerCertificate && it.has_expired();
         findings.push(outage(match holders.clone().flat_map(|report| &report.warnings).any(is_expired) {
             true => {
                 "The other members may be running, so first renew the peer certificates of every member.".to_owned()
             }
-            false => recovery_advice(holders),
+            false => recovery_advice(reports),
         }));
         let quorum = total / 2 + 1;
         format!("The cluster is not available: a quorum needs {quorum} of its {total} voting members, and it has {up}.")
     };
     (summary, findings)
-}
-
-fn newest<'a>(holders: impl Iterator<Item = &'a Report>) -> Option<&'a Report> {
-    holders.max_by_key(|report| report.rank())
-}
-
-/// Says how to recover from the loss of a quorum, given the members that have data.
-pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> String {
-    let holders: Vec<&Report> = holders.collect();
-    // Terms of different histories are not comparable.
-    if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
-        return describe_conflict(holders[0], other);
-    }
-    let archived = holders.iter().map(|report| report.archived_index).max().unwrap_or(0);
-    let recovery = match newest(holders.into_iter().filter(|report| report.can_be_forced())) {
-        Some(survivor) if survivor.last_index < archived => {
-            "restore the continuous backup, which is newer than the log of any reachable member".to_owned()
-        }
-        Some(survivor) => format!(
-            "continue from {}, which has the newest reachable log, unless a backup is newer: create the file \
-             `force-new-cluster` in its data directory or, without `auto`, start it once with --force-new-cluster. \
-             Writes that only the lost members had are then gone",
-            survivor.label()
-        ),
-        None => "restore a backup".to_owned(),
-    };
-    format!("Start or reconnect the members that have data. If a majority is lost for good, {recovery}.")
-}
-
-fn describe_conflict(one: &Report, other: &Report) -> String {
-    let names = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
-    Finding::between(Condition::HistoryConflict, &names).text
 }
 
 const ETCD_UNCHECKED: &str = "While etcd leads, the etcd members are only known to be running. Run `etcdctl endpoint \

@@ -393,3 +393,28 @@ fn of_two_followers_that_cannot_reach_each_other_one_is_cut_off() {
     leader.members[1].is_active = false;
     assert!(!is_cut_off(3, |other| other == 1, &leader));
 }
+
+#[test]
+fn the_advice_recommends_the_newest_copy() {
+    let holder = |id, last_index| Report { last_term: 3, last_index, revision: last_index as i64, ..report(id, 0) };
+    let lost = |id, last_index| Report { is_lost: true, ..holder(id, last_index) };
+    let empty = |backup| Report { has_backup: Some(true), backup, ..request("m3", "http://m3") };
+    let end = |term, index| BackupEnd::of(&report(1, 0), term, index, index as i64);
+    let mut with_replica = holder(1, 9);
+    with_replica.members.push(Listed { id: replica_id(4), is_learner: true, ..Listed::of(&member(4)) });
+    for (one, other, text) in [
+        (holder(1, 9), empty(Some(end(3, 10))), "first stop m1"),
+        (Report { last_index: 20, ..holder(1, 9) }, empty(Some(end(4, 10))), "restore the continuous backup"),
+        (holder(1, 9), empty(Some(end(3, 8))), "continue from m1"),
+        (holder(1, 9), empty(Some(BackupEnd::default())), "continue from m1"),
+        (holder(1, 9), empty(Some(BackupEnd { cluster_id: 2, ..end(3, 10) })), "different histories"),
+        (holder(1, 9), empty(None), "`cetera backup list`"),
+        (with_replica, holder(2, 8), "The read replica m4 may have newer data"),
+        (lost(1, 9), lost(2, 8), "`etcdctl snapshot save` against m1"),
+        (lost(1, 9), holder(2, 8), "`etcdctl snapshot save` against m1"),
+        (lost(1, 9), holder(2, 9), "continue from m2"),
+    ] {
+        let advice = advice::recovery_advice(&[&one, &other]);
+        assert!(advice.contains(text), "{text}: {advice}");
+    }
+}

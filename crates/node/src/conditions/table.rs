@@ -202,6 +202,17 @@ conditions! {
         error: Some("etcdserver: unhealthy cluster: the data differs from another member's"),
         ..CRITICAL
     },
+    ClusterConflict = "cluster_conflict" => Row {
+        message: "It is in conflict with peers in its --initial-cluster, which run a different cluster with a quorum, \
+            so clients can write to two separate stores.",
+        remedy: "If only this member was restored, stop it, move its data aside and replace it. Otherwise, stop the \
+            other cluster, or correct --initial-cluster. Its log names the peer.",
+        rationale: "It keeps serving and stays ready, because it may be the first member of a deliberate restore.",
+        health: Some("CLUSTER CONFLICT"),
+        waivers: &["serializable=true"],
+        error: Some("etcdserver: unhealthy cluster: the configured peers run a different cluster"),
+        ..CRITICAL
+    },
     MembershipDisputed = "membership_disputed" => Row {
         message: "It disagrees with another member about the membership.",
         remedy: "Follow the recovery guide.",
@@ -349,6 +360,12 @@ conditions! {
             data.",
         remedy: "Even if that cluster is gone, give this one a new --backup-url.",
         ..DEGRADING
+    },
+    BackupMissing = "backup_missing" => Row {
+        message: "Its earlier backup archive is missing from --backup-url, so the leader starts a new one there.",
+        remedy: "Mount the backup volume. If the earlier archive is gone for good, delete `timelines/missing.txt` \
+            from the new one.",
+        ..WARNING
     },
     BackupBehind = "backup_behind" => Row {
         message: "Its backup is overdue, so a restore would not return the latest writes.",

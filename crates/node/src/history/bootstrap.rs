@@ -1,4 +1,5 @@
-//! Locates the entries that add the initial members, which a joiner must not always replay.
+//! Locates the entries that add the initial members, which a joiner must not always replay, and chooses the term in
+//! which a recovered cluster starts.
 
 use cetera_storage::wal::WalReader;
 
@@ -6,6 +7,16 @@ use super::History;
 
 /// The term of the entries that add the initial members. Elected leaders have higher terms.
 pub(crate) const BOOTSTRAP_TERM: u64 = 1;
+
+/// A restored or forced cluster starts at a multiple of this term.
+pub(crate) const TERM_STEP: u64 = 1_000;
+
+/// Returns the starting term for a cluster whose predecessor is known to have reached `term`. Clients such as Patroni
+/// reject a lower term under the same cluster ID, so this also skips elections that left no record.
+pub(crate) fn term_after(term: u64) -> u64 {
+    // No real term reaches the limit, which keeps a corrupt one from overflowing.
+    (term.min(u64::MAX / 4) + TERM_STEP / 2).next_multiple_of(TERM_STEP)
+}
 
 /// Returns the index of the last bootstrap entry in the write-ahead log, or 0 if the log has none.
 pub(crate) fn bootstrap_end(log: &WalReader) -> u64 {

@@ -5,17 +5,19 @@ use std::collections::BTreeSet;
 use cetera_bugs::{Bug, is_injected};
 use cetera_proto::etcdserverpb::InternalRaftRequest;
 use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
+use cetera_raft::Role;
 use cetera_rng::member_id::is_replica_id;
 
 use super::{Mode, Node};
 use crate::auto::admission::{Action, Admission, REPLICA_UNSUPPORTED};
-use crate::auto::{CompressionReport, JoinReply, Listed, Phase, Policy, Report};
+use crate::auto::{BackupEnd, CompressionReport, JoinReply, Listed, Phase, Policy, Report};
 use crate::conditions::{Condition, Conditions, Finding};
 use crate::event::{Effects, Reply, Ticket};
 use crate::format::allows_compression;
 use crate::history::History;
+use crate::history::bootstrap::{BOOTSTRAP_TERM, TERM_STEP};
 use crate::nospace::db_bytes;
-use crate::standing::{Cause, Evidence, Standing};
+use crate::standing::{Cause, Standing};
 
 impl Node {
     /// Describes this member to the others.
@@ -38,13 +40,14 @@ impl Node {
         }
         let Listed { name, peer_urls, .. } = members.iter().find(|it| it.id == id).cloned().unwrap_or_default();
         let History { origin, id: history_id, branch } = self.peers.history();
-        let is_unstarted = self.group.term() == 1 && history_id == 0;
+        let is_unstarted = history_id == 0 && self.is_in_starting_term();
         let (last_term, last_index) = match is_injected(Bug::AdviceCountsUnsynced) {
             true => (self.group.last_term(), self.group.last_index()),
             false => (self.group.durable_term(), self.group.durable_index()),
         };
         let is_outgrown = self.stop().is_some_and(|stop| stop.cause == Cause::Outgrown);
         let archived = self.retention.unarchived.map_or(0, |unarchived| unarchived.after);
+        let end = self.with_evidence(|evidence, own| evidence.archived(own).copied());
         let alarms: BTreeSet<i32> = self.state.alarms().iter().map(|alarm| alarm.alarm).collect();
         let mut report = Report {
             phase: if is_unstarted { Phase::Unstarted } else { Phase::Member }.into(),
@@ -69,7 +72,7 @@ impl Node {
             is_migrating: self.state.is_migrating(),
             is_fenced: self.health.is_fenced(),
             revision: self.state.revision(),
-            archived_index: self.with_evidence(Evidence::archived_index).max(archived),
+            archived_index: end.map_or(0, |end| end.index).max(archived),
             is_stopped: self.stop().is_some(),
             needs_replacement: is_outgrown || self.standing == Standing::Reverted || self.disks.loss.is_some(),
             has_unfit_disk: self.disks.is_full || self.disks.is_stalled,
@@ -82,6 +85,7 @@ impl Node {
             free_bytes: self.space.account.measured_free(),
             ..Report::default()
         };
+        report.backup = end.map(|it| BackupEnd::of(&report, it.epoch.map_or(0, |it| it.term), it.index, it.revision));
         if let Some(stop) = self.stop() {
             report.add(Finding::new(Condition::Outdated, format!("{} {}", stop.explanation, stop.remedy())));
         }
@@ -98,6 +102,16 @@ impl Node {
         }
         self.config.joins.describe(&mut report);
         report
+    }
+
+    /// Returns whether this member is still in the term that its bootstrap or restore gave it.
+    fn is_in_starting_term(&self) -> bool {
+        let term = self.group.term();
+        term == BOOTSTRAP_TERM
+            || term.is_multiple_of(TERM_STEP)
+                && self.group.last_term() == BOOTSTRAP_TERM
+                && self.group.role() != Role::Candidate
+                && self.hard_state().vote == self.config.member_id
     }
 
     fn has_quorum(&self) -> bool {

@@ -32,7 +32,12 @@ impl Node {
         }
         match stamp {
             Some(stamp) if admission == Admission::Ignore => self.note_conflict(from, History::of(Some(stamp))),
-            Some(stamp) if self.state.membership().get(from).is_some() => self.evidence.heard(from, stamp),
+            Some(stamp) if self.state.membership().get(from).is_some() => {
+                self.evidence.heard(from, stamp);
+                if stamp.awaits_archive {
+                    self.evidence.relay_ms = self.elapsed_ms();
+                }
+            }
             _ => {}
         }
         admission == Admission::Accept

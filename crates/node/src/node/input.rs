@@ -94,10 +94,9 @@ impl Node {
                 self.note_stranger(history);
                 self.settle_standing(effects);
             }
-            Event::Archive(evidence) => {
-                self.evidence.archive = Some(*evidence);
-                self.settle_standing(effects);
-            }
+            Event::Archive(evidence) => self.on_archive(*evidence, effects),
+            Event::ArchiveProgress => self.evidence.progress_ms = self.elapsed_ms(),
+            Event::Rival(exists) => (self.evidence.has_rival, self.dirty) = (exists, true),
             Event::Job(done) => self.job_done(done, effects)?,
             Event::Migration(event) => self.on_migration_event(event, effects),
             Event::Report(ticket) => effects.replies.push((ticket, Reply::Report(self.report().into()))),

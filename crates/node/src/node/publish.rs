@@ -75,6 +75,7 @@ impl Node {
         let quota = own.into_iter().chain(of_voters).min();
         Facts {
             is_reverted: self.standing == Standing::Reverted,
+            has_rival: self.evidence.has_rival,
             is_corrupt: self.health.has_hit_corruption() || self.state.store().log().is_corrupt(),
             is_quota_full: quota.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it),
             is_disk_full: self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),

@@ -7,9 +7,10 @@ use cetera_raft::EntryKind;
 
 use super::{Mode, Node};
 use crate::event::Effects;
+use crate::history::bootstrap::term_after;
 use crate::history::{Conflict, History};
 use crate::limits;
-use crate::standing::{Cause, Evidence, Own, Position, Standing, Stop, decide};
+use crate::standing::{ArchiveEvidence, Cause, Evidence, Own, Position, Standing, Stop, decide};
 
 impl Node {
     /// Calls `read` with the evidence and a description of this member's data.
@@ -24,10 +25,22 @@ impl Node {
             applied_index: self.state.applied_index(),
             epochs: self.state.epochs(),
             revision: self.state.revision(),
-            elapsed_ms: self.started_ms.map_or(0, |started_ms| self.now_ms - started_ms),
+            elapsed_ms: self.elapsed_ms(),
             stranded_ms: limits::ISOLATION_ELECTIONS * self.config.election_ms,
         };
         read(&self.evidence, &own)
+    }
+
+    pub(super) fn elapsed_ms(&self) -> u64 {
+        self.started_ms.map_or(0, |started_ms| self.now_ms - started_ms)
+    }
+
+    pub(super) fn on_archive(&mut self, archive: ArchiveEvidence, effects: &mut Effects) {
+        if archive.previous_term > self.group.term() && self.mode == Mode::Running {
+            self.group.raise_term(term_after(archive.previous_term));
+        }
+        self.evidence.archive = Some(archive);
+        self.settle_standing(effects);
     }
 
     /// Decides again, and enforces the result.

@@ -52,9 +52,10 @@ pub(super) fn check(member_id: u64, state: &State) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Makes `member_id` the only member, in both the log and the state.
+/// Makes `member_id` the only member, in both the log and the state, and continues in `term`.
 pub(super) fn force(
     member_id: u64,
+    term: u64,
     forced: &mut Forced,
     wal: &mut Wal,
     hard_state: &mut HardState,
@@ -74,6 +75,7 @@ pub(super) fn force(
         }
         batch.entries.push(WalEntry { index: entry.index, term: entry.term, data: entry.encode() });
     }
+    (hard_state.term, hard_state.vote) = (term.max(hard_state.term), member_id);
     batch.state = Some(hard_state.encode_to_vec().into());
     wal.append(&batch).map_err(storage)?;
     wal.sync().map_err(storage)?;

@@ -123,3 +123,17 @@ fn a_member_without_an_archive_takes_the_evidence_from_one_that_has_it() {
     evidence.heard(2, &relayed(&reader));
     assert_eq!(decide(&evidence, &own(&members, 3_000)), Standing::Current);
 }
+
+#[test]
+fn progress_renews_the_wait_for_the_archive() {
+    let (sole, members) = (voters(1), voters(3));
+    let reader = Evidence { progress_ms: 90_000, ..starting(true) };
+    assert_eq!(decide(&reader, &own(&sole, 94_999)), Standing::Inquiring);
+    assert_eq!(decide(&reader, &own(&sole, 95_000)), Standing::Current);
+    for (has_archive, relay_ms, end_ms) in [(false, 9_000, 14_000), (true, 9_000, 14_000), (true, 59_000, 60_000)] {
+        let mut evidence = Evidence { relay_ms, ..starting(has_archive) };
+        evidence.heard(2, &reader.relay(&own(&members, relay_ms)));
+        assert_eq!(decide(&evidence, &own(&members, end_ms - 1)), Standing::Inquiring);
+        assert_eq!(decide(&evidence, &own(&members, end_ms)), Standing::Current);
+    }
+}

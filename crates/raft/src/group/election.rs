@@ -32,6 +32,14 @@ impl Group {
         }
     }
 
+    /// Becomes a follower in `term`, if that is higher than the current one. An election follows.
+    pub fn raise_term(&mut self, term: u64) {
+        if term > self.term() {
+            self.raw.raft.become_follower(term, raft::INVALID_ID);
+            self.randomize_election_timeout();
+        }
+    }
+
     /// Returns the target of the leadership transfer in progress.
     pub fn transferring_to(&self) -> Option<u64> {
         self.raw.raft.lead_transferee

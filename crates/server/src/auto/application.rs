@@ -128,11 +128,15 @@ impl Application<'_> {
             let step = applicant.decide(&survey, clock::now_ms());
             self.publish(applicant.report());
             match step {
-                Step::Wait => {}
+                Step::Wait => {
+                    if let Some(backup) = self.backup.filter(|_| applicant.needs_backup()) {
+                        applicant.inspected(backup.poll_end());
+                    }
+                }
                 Step::Bootstrap => return Ok(None),
                 Step::Prepare => {
-                    let seed = self.seed.filter(|_| applicant.is_first_bootstrap());
-                    applicant.prepared(self.prepare(seed, dir, start), clock::now_ms());
+                    let result = self.prepare(applicant, dir, start);
+                    applicant.prepared(result, clock::now_ms());
                 }
                 Step::Join(leader) => {
                     if let Some(joined) = join(applicant, &leader) {
@@ -145,9 +149,10 @@ impl Application<'_> {
         }
     }
 
-    /// Returns the origin of the state to bootstrap from. The cluster's own backup precedes `seed`, because it is
+    /// Returns the origin of the state to bootstrap from. The cluster's own backup precedes a seed, because it is
     /// newer.
-    fn prepare(&self, seed: Option<&Seed>, dir: &Path, start: &Start) -> Result<u64, String> {
+    fn prepare(&self, applicant: &mut Applicant, dir: &Path, start: &Start) -> Result<u64, String> {
+        let seed = self.seed.filter(|_| applicant.is_first_bootstrap());
         if let Some(path) = directory::neighbor(self.vfs.as_ref(), dir) {
             log::error!(
                 if path.starts_with(dir) {
@@ -174,14 +179,20 @@ impl Application<'_> {
             let restored = staging().and_then(|staging| seed.restore(self.vfs, &staging, start));
             return restored.map_err(|error| failed("restore", error));
         };
-        if !self.config.flags.bool("backup-auto-restore") && !seed.is_some_and(|seed| seed.is_end_of(backup)) {
+        let is_requested = seed.is_some_and(|seed| seed.is_end_of(backup));
+        if !self.config.flags.bool("backup-auto-restore") && !is_requested {
             return Err("Every member is empty, but the backup has data, so it will not create an empty cluster. To \
                         restore the backup, restart the members with --backup-auto-restore. To start from other data or \
                         none, change --backup-url."
                 .to_owned());
         }
-        let restored = staging().and_then(|staging| backup.restore(&archive, self.vfs, &staging, start));
-        restored.map_err(|error| failed("restore", error))
+        let restored =
+            staging().and_then(|staging| backup.restore(&archive, applicant.has_witness(), self.vfs, &staging, start));
+        let (origin, end, members) = restored.map_err(|error| failed("restore", error))?;
+        if !is_requested {
+            applicant.staged(end, members);
+        }
+        Ok(origin)
     }
 
     /// Stays out of the cluster. If the process exited instead, its supervisor would restart it, and it would rejoin.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use cetera_archive::records::Mark;
@@ -11,6 +12,7 @@ use cetera_archive::{Error, Flags};
 use cetera_backup::Access;
 use cetera_log as log;
 use cetera_net::clock;
+use cetera_node::auto::BackupEnd;
 use cetera_node::recovery::Start;
 use cetera_state::member::Member;
 use cetera_storage::vfs::Vfs;
@@ -19,6 +21,8 @@ use super::Target;
 
 /// A longer wait for the archive's owner is left to the applicant's retries, so that it keeps surveying its peers.
 const SLEEP_MAX: Duration = Duration::from_secs(20);
+/// How often an applicant lists the archive while its cluster has no quorum.
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(15);
 const IN_USE: &str = "a running cluster still writes to it; give each cluster its own --backup-url. If that cluster is \
                       gone and this one is meant to replace it, restart this member";
 
@@ -29,7 +33,36 @@ pub(super) struct Watch {
     ends: Option<Vec<(u32, Option<Mark>)>>,
 }
 
+/// The state of [`Target::poll_end`].
+#[derive(Default)]
+pub(super) struct Inspection {
+    thread: Option<JoinHandle<Option<BackupEnd>>>,
+    finished: Option<Instant>,
+    end: Option<BackupEnd>,
+}
+
 impl Target {
+    /// Returns the end of the archive as last read. Another thread reads it, so that a slow store cannot delay a join.
+    pub(crate) fn poll_end(&self) -> Option<BackupEnd> {
+        let Inspection { thread, finished, end } = &mut *self.inspection.borrow_mut();
+        if let Some(thread) = thread.take_if(|thread| thread.is_finished()) {
+            (*end, *finished) = (thread.join().ok().flatten().or(end.take()), Some(Instant::now()));
+        }
+        if thread.is_none() && finished.is_none_or(|at| at.elapsed() >= INSPECTION_INTERVAL) {
+            let store = Arc::clone(&self.store);
+            let read = move || {
+                let archive = Archive::find(store.as_ref());
+                let end = archive.and_then(|it| it.as_ref().map_or(Ok(BackupEnd::default()), restore::latest));
+                if let Err(error) = &end {
+                    log::warning!("cannot compare the backup with the surviving members", "error" = log::Shown(error));
+                }
+                end.ok()
+            };
+            *thread = std::thread::Builder::new().name("backup-end".into()).spawn(read).ok();
+        }
+        end.clone()
+    }
+
     /// Returns `None` if no cluster has written to the store.
     pub(crate) fn find_archive(&self) -> Result<Option<Archive>, String> {
         let archive = Archive::find(self.store.as_ref()).map_err(|error| error.to_string())?;
@@ -42,15 +75,17 @@ impl Target {
         Ok(archive)
     }
 
-    /// Creates an initial member with the latest archived state in the empty directory `dir`, and returns its origin.
+    /// Creates an initial member with the latest archived state in the empty directory `dir`. Returns its origin, the
+    /// restored point, and the members at that point.
     pub(crate) fn restore(
         &self,
         archive: &Archive,
+        has_witness: bool,
         vfs: &Arc<dyn Vfs>,
         dir: &Path,
         start: &Start,
-    ) -> Result<u64, String> {
-        let quiet_until = self.watch_owner(archive)?;
+    ) -> Result<(u64, BackupEnd, Vec<Member>), String> {
+        let quiet_until = self.watch_owner(archive, has_witness)?;
         let left = quiet_until.saturating_duration_since(Instant::now());
         if left > SLEEP_MAX {
             return Err(format!("waiting another {} s to confirm that no cluster still writes to it", left.as_secs()));
@@ -68,19 +103,19 @@ impl Target {
         let created = restore::create_member(&reader, archive, dir, start).map_err(explain)?;
         check_list(&created.members, &start.initial_members)?;
         std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
-        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?)?;
+        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?, has_witness)?;
         log::info!(
             "restored the backup; waiting for the other members to restore the same point",
             "timeline" = u64::from(created.timeline),
             "revision" = created.revision,
             "archived-at" = time_text(created.time_ms),
         );
-        Ok(created.origin)
+        Ok((created.origin, restore::latest(archive).map_err(explain)?, created.members))
     }
 
     /// Returns when the archive's owner will have been silent for long enough. Fails if it has written since this
     /// process first looked, even if it has stopped since.
-    fn watch_owner(&self, archive: &Archive) -> Result<Instant, String> {
+    fn watch_owner(&self, archive: &Archive, has_witness: bool) -> Result<Instant, String> {
         let contenders = archive.contenders();
         let ends: Vec<_> = contenders.iter().map(|catalog| (catalog.number, catalog.reach())).collect();
         let mut watch = self.watch.borrow_mut();
@@ -89,6 +124,8 @@ impl Target {
         watch.ends.as_ref().ok_or(IN_USE)?;
         let interval_ms = self.settings.interval.as_millis().try_into().unwrap_or(u64::MAX);
         let wait_ms = contenders.last().map_or(0, |catalog| silence_ms(catalog.head.as_ref(), interval_ms));
+        // If one of its own members reports the outage, one missed head of the usual three confirms it.
+        let wait_ms = if has_witness { wait_ms / 3 } else { wait_ms };
         let wait_ms = wait_ms.max(archive.unconfirmed_ms(clock::unix_ms()));
         watch.since.checked_add(Duration::from_millis(wait_ms)).ok_or_else(|| IN_USE.to_owned())
     }

@@ -63,6 +63,20 @@ impl Source for NodeSource {
         self.node.send(Event::Archive(evidence.into()));
     }
 
+    fn report_progress(&self) {
+        self.node.send(Event::ArchiveProgress);
+    }
+
+    fn run_concurrently(&self, calls: &[&(dyn Fn() + Sync)]) {
+        std::thread::scope(|scope| {
+            for call in calls {
+                if std::thread::Builder::new().name("cetera-archive".into()).spawn_scoped(scope, call).is_err() {
+                    call();
+                }
+            }
+        });
+    }
+
     fn is_low_on_space(&self) -> bool {
         self.node.disk_low()
     }

@@ -11,7 +11,7 @@ use cetera_backup::{Access, Location};
 use cetera_config::{BackupConfig, Config};
 use cetera_log as log;
 
-use super::restore::Watch;
+use super::restore::{Inspection, Watch};
 
 /// A backup directory on a hung network file system must not prevent startup.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,6 +25,7 @@ pub(crate) struct Target {
     pub(super) cipher: Option<Arc<dyn Cipher>>,
     pub(super) location: Location,
     pub(super) watch: RefCell<Option<Watch>>,
+    pub(super) inspection: RefCell<Inspection>,
 }
 
 impl Target {
@@ -46,6 +47,7 @@ impl Target {
             cipher,
             location,
             watch: RefCell::default(),
+            inspection: RefCell::default(),
         }))
     }
 }

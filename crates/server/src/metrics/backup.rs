@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use cetera_archive::records::{Head, Mark};
 use cetera_archive::status::{FailureCause, Status};
-use cetera_node::auto::Report;
+use cetera_node::auto::{BackupEnd, Report};
 use cetera_node::conditions::{Condition, Finding};
 
 use super::{family, metric};
@@ -42,6 +42,12 @@ pub(super) fn flags() -> (bool, bool) {
 pub(super) fn describe(report: &mut Report) {
     let Some((status, auto_restore)) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
     report.archived_revision = status.head.as_ref().map(|head| head.mark.revision);
+    if let Some(Head { mark, epoch, .. }) = status.unproven_head.filter(|head| head.restorable && !head.contested) {
+        report.backup = Some(BackupEnd::of(report, epoch.map_or(0, |epoch| epoch.term), mark.index, mark.revision));
+    }
+    if status.is_missing {
+        report.add(Finding::own(Condition::BackupMissing));
+    }
     if status.failure.is_some() {
         report.add(Finding::own(Condition::BackupFailing));
     } else if status.head.is_some_and(|head| head.guest) {

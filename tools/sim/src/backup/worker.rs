@@ -100,7 +100,7 @@ pub(crate) struct Member {
     pub(crate) shared: Mutex<Shared>,
 }
 
-/// The simulator updates this before the archiver runs, and takes `retain` and `evidence` afterward.
+/// The simulator updates this before the archiver runs, and takes the last three fields afterward.
 pub(crate) struct Shared {
     pub(crate) published: Arc<Published>,
     pub(crate) now_ms: u64,
@@ -108,6 +108,7 @@ pub(crate) struct Shared {
     pub(crate) disk_low: bool,
     pub(crate) retain: Option<u64>,
     pub(crate) evidence: Option<ArchiveEvidence>,
+    pub(crate) has_progressed: bool,
 }
 
 impl Member {
@@ -142,6 +143,10 @@ impl Source for Member {
 
     fn testify(&self, evidence: ArchiveEvidence) {
         self.lock().evidence = Some(evidence);
+    }
+
+    fn report_progress(&self) {
+        self.lock().has_progressed = true;
     }
 
     fn is_low_on_space(&self) -> bool {

@@ -72,6 +72,8 @@ fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
         | Bug::ActiveMemberReplaced
         | Bug::LearnerForgotten
         | Bug::OlderLogElected
+        | Bug::SlowArchiveIgnored
+        | Bug::RestoreForgetsTerm
         | Bug::ReadyWithHungDisk
         | Bug::HealthyWithFullDisk
         | Bug::AdviceCountsUnsynced => return vec![Plan::auto(seed)],

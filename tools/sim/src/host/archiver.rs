@@ -6,6 +6,7 @@ use cetera_archive::Cipher;
 use cetera_archive::archiver::Archiver;
 use cetera_archive::status::Status;
 use cetera_node::event::{Event, Reply, Ticket};
+use cetera_node::standing::ArchiveEvidence;
 use cetera_node::{Published, Unarchived};
 use cetera_services::NodeAccess as _;
 use cetera_services::transport::INTERNAL_FRONTEND;
@@ -64,6 +65,7 @@ impl Archiving {
             disk_low: false,
             retain: None,
             evidence: None,
+            has_progressed: false,
         });
         let member = Arc::new(Member { wal, shared });
         let (store, interval_ms) = (Arc::new(Remote(backup.store.clone())), flags.options.interval_ms);
@@ -222,7 +224,8 @@ impl Host {
         if archiving.term.0 != published.term {
             archiving.term = (published.term, true_ms);
         }
-        *archiving.member.lock() = Shared { published, now_ms, true_ms, disk_low, retain: None, evidence: None };
+        *archiving.member.lock() =
+            Shared { published, now_ms, true_ms, disk_low, retain: None, evidence: None, has_progressed: false };
         backup.store.set_now_ms(true_ms);
         let (result, stops_outdated) = (run(archiving), backup.stops_outdated);
         for notice in archiving.archiver.take_notices() {
@@ -231,17 +234,24 @@ impl Host {
                 archiving.gap_end = process.access.published().applied_index;
             }
         }
-        let (retain, evidence) = {
+        let (retain, evidence, has_progressed) = {
             let mut shared = archiving.member.lock();
-            (shared.retain, shared.evidence.take())
+            (shared.retain, shared.evidence.take(), shared.has_progressed)
         };
         if let Some(after) = retain {
             archiving.is_positioned |= after > 0;
             core.trace.say(core.now_us, &name, || format!("retains the log after {after}"));
             self.send(Event::Archived(Unarchived { after, max_bytes: backup.log_bytes }), core);
         }
+        if has_progressed {
+            self.send(Event::ArchiveProgress, core);
+        }
         if let Some(evidence) = evidence {
-            let evidence = if stops_outdated { evidence } else { Default::default() };
+            let evidence = if stops_outdated {
+                evidence
+            } else {
+                ArchiveEvidence { previous_term: evidence.previous_term, ..Default::default() }
+            };
             core.trace.say(core.now_us, &name, || format!("BACKUP {evidence:x?}"));
             self.send(Event::Archive(evidence.into()), core);
         }

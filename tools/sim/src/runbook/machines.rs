@@ -66,7 +66,8 @@ impl Restore {
         Cluster { machines: machines.to_vec(), absent, model }
     }
 
-    fn write(&self, disk: &MemoryVfs, start: &Start) -> Result<(), Box<dyn Error>> {
+    /// Returns the snapshot's term.
+    fn write(&self, disk: &MemoryVfs, start: &Start) -> Result<u64, Box<dyn Error>> {
         let file = &self.snapshot.file[..];
         if !check_sum(file)? {
             return Err("the snapshot has no checksum".into());
@@ -74,9 +75,12 @@ impl Restore {
         let database = Database::open(file)?;
         let tables = Tables::read(&database)?;
         let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
+        let term = tables.meta.term;
+        let start = &Start { previous_term: Some(term), ..start.clone() };
         recovery::create_restored(&vfs, Path::new(DATA_DIR), start, |log| {
             Ok(import::read(log, &database, tables, start.initial_members.clone(), self.bump)?)
         })
+        .map(|()| term)
     }
 }
 
@@ -206,7 +210,9 @@ impl Runbook {
         let Flags { initial_members, cluster_id } = restore.flags.clone();
         let start = start_of(&self.script.world.core.options, Role::Joiner, id, self.rng.bits(), 0);
         let written = restore.write(&self.host(machine).disk, &Start { initial_members, cluster_id, ..start });
-        written.map_err(|error| ScriptError(format!("the restore on m{machine} failed: {error}")))
+        let term = written.map_err(|error| ScriptError(format!("the restore on m{machine} failed: {error}")))?;
+        self.script.world.core.checks.continue_after_term(machine, term);
+        Ok(())
     }
 
     /// Copies the disks of these machines, as a block device snapshot does.
@@ -279,8 +285,10 @@ impl Runbook {
         self.stop(&[machine]);
         let checks = &mut self.script.world.core.checks;
         let (history, mirror) = (checks.begin_history(checks.last_index(machine)), checks.mirror(machine).clone());
+        let term = checks.last_term(machine);
         self.host(machine).force_new_cluster = true;
         self.branch(machine, history, mirror, self.position(machine));
+        self.script.world.core.checks.continue_after_term(machine, term);
         self.start(&[machine]);
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use cetera_archive::restore::{Archive, create_member};
+use cetera_archive::restore::{Archive, create_member, latest};
 use cetera_node::auto::{JoinReply, Outcome, Silence, Step, Survey, Verdict, review};
 use cetera_node::conditions::Conditions;
 use cetera_node::event::{Event, Ticket};
@@ -108,7 +108,7 @@ impl World {
             self.core.options.election_ms,
             now_ms,
         );
-        if own.is_serving() && state.view.revision() < self.revision_min {
+        if own.is_serving() && state.view.revision() < self.revision_min && self.had_evidence(host) {
             self.core.checks.violated(format!("auto: member {host} serves a store that lacks acknowledged writes"));
         }
         let urls = self.auto(host).plan.own.peer_urls.clone();
@@ -122,6 +122,13 @@ impl World {
             }
         }
         Some(())
+    }
+
+    /// Returns whether a member could have learned that its data is outdated. Like etcd, a majority that reaches
+    /// neither the forced member nor its backup timeline serves the old data.
+    fn had_evidence(&self, host: usize) -> bool {
+        let witness = self.hosts[host].auto.as_ref().and_then(|auto| auto.sole_witness);
+        witness.is_none_or(|(at, start)| self.hosts[at].is_alive() && self.hosts[at].starts() == start)
     }
 
     fn survey(&mut self, host: usize) -> Option<()> {
@@ -190,7 +197,10 @@ impl World {
         let start = Start { initial_members: plan.members, cluster_id: plan.cluster_id, ..start };
         let created = create_member(&reader_on(&store, Arc::new(disk.clone())), &archive, Path::new(DATA_DIR), &start);
         self.hosts[host].shell().expect("the applicant is running").staged = created.is_ok().then_some(disk);
-        created.map(|created| created.origin).map_err(|error| error.to_string())
+        let (end, created) = created.and_then(|it| Ok((latest(&archive)?, it))).map_err(|error| error.to_string())?;
+        let applicant = self.hosts[host].shell().and_then(|shell| shell.applicant.as_mut());
+        applicant.expect("the applicant is running").staged(end, created.members);
+        Ok(created.origin)
     }
 
     fn replied(&mut self, host: usize, reply: JoinReply) -> Option<()> {
@@ -231,7 +241,10 @@ impl World {
         }
         own.kill(core);
         core.ids[host] = id;
+        let is_restored = staged.is_some() && core.checks.history_of(host) != history;
+        let term = if is_restored { core.checks.last_term(host) } else { 0 };
         core.checks.enter(host, id, history, Mirror::default());
+        core.checks.continue_after_term(host, term);
         (own.flags, own.crash_next_start) = (Some(flags), crash);
         own.disk = staged.unwrap_or_else(|| own.disk.clone());
         own.start(core);

@@ -28,8 +28,8 @@ fn a_new_leader_resumes_in_a_few_calls() {
     let calls = world.store.calls();
     world.archiver(2).sync();
     // The timelines, two records, three for the head, the later chunks, the bases, four for the ownership, and then
-    // a chunk and the head.
-    assert_eq!(world.store.calls() - calls, 14);
+    // a chunk and the head. Both follow a check of the identity, and one call looks for the note of a missing archive.
+    assert_eq!(world.store.calls() - calls, 17);
     world.settle();
     world.assert_caught_up(0);
     assert_eq!((world.chunks().len(), world.catalog().bases.len()), (52, 1));
@@ -185,6 +185,7 @@ fn a_store_that_ignores_conditions_is_reported_once() {
     world.settle();
     world.delete("");
     world.step(60_000);
+    world.delete(layout::MISSING);
     world.settle();
     world.assert_caught_up(0);
     assert_eq!(world.warnings(1).iter().filter(|warning| warning.contains("ignores conditional writes")).count(), 1);
@@ -192,19 +193,20 @@ fn a_store_that_ignores_conditions_is_reported_once() {
 
 #[test]
 fn a_lost_record_leads_to_a_new_timeline_and_is_reported_as_a_gap() {
-    for lost in ["", "timelines/"] {
+    // The number of a timeline whose objects remain is skipped.
+    for (lost, number) in [("", 1), ("timelines/", 2)] {
         let world = World::running(Options::default());
         world.delete(lost);
         world.write(1);
         world.step(15_000);
         world.settle();
-        assert_eq!(world.archiver(1).status().timeline, Some(2));
+        assert_eq!(world.archiver(1).status().timeline, Some(number));
+        world.delete(layout::MISSING);
         // An idle follower looks for a new timeline once a minute.
         world.step(60_000);
         world.assert_caught_up(0);
         assert!(world.archiver(2).status().head.unwrap().last_gap_ms.is_some());
-        // The first number still has a chunk of the old timeline.
-        assert_eq!(world.catalog().number, 2);
+        assert_eq!(world.catalog().number, number);
     }
 }
 
@@ -390,6 +392,7 @@ fn a_member_that_is_cut_off_does_not_report_the_head_of_a_copy() {
     copy.settle();
     world.archiver(3).sync();
     assert_eq!(world.archiver(3).status().head, before);
+    assert_eq!(world.archiver(3).status().unproven_head.unwrap().mark.index, copy.cluster.index());
 }
 
 #[test]

@@ -148,3 +148,16 @@ fn a_hung_file_system_times_out() {
         client(&format!("file://{}", dir.path().display()), Access::Read, &[], Duration::from_millis(200)).unwrap();
     assert_fails(store.read("hung"), Unavailable, "cannot read hung: timed out");
 }
+
+#[test]
+fn a_checked_write_never_lands_on_a_volume_that_arrives_after_the_check() {
+    let dir = tempfile::tempdir().unwrap();
+    let [root, volume, hidden] = ["root", "volume", "hidden"].map(|name| dir.path().join(name));
+    open(&volume, Access::Write).put_checked("a/head", "real".into(), &|| Ok(())).unwrap();
+    let mount = || {
+        fs::rename(&root, &hidden).and_then(|()| fs::rename(&volume, &root)).unwrap();
+        Ok(())
+    };
+    open(&root, Access::Write).put_checked("a/head", "other".into(), &mount).unwrap_err();
+    assert_eq!(fs::read(root.join("a/head")).unwrap(), b"real");
+}

@@ -7,15 +7,15 @@ use super::{Site, await_page};
 use crate::ctl::Ctl as _;
 use crate::group::listing;
 
-const REPLICA: usize = 3;
+pub(super) const REPLICA: usize = 3;
 
 impl Site {
-    fn start_replica(&self, at: usize, flags: &[&str]) {
+    pub(super) fn start_replica(&self, at: usize, flags: &[&str]) {
         let listed: Vec<_> = self.hosts[..self.size].iter().chain([&self.hosts[at]]).collect();
         self.start(at, &[&[listing(listed).as_str()], flags].concat());
     }
 
-    fn with_replica(self) -> Site {
+    pub(super) fn with_replica(self) -> Site {
         self.start_replica(REPLICA, &["--read-replica"]);
         await_page(&self.hosts[REPLICA], "/readyz", "200 OK");
         self

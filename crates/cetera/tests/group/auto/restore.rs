@@ -5,15 +5,21 @@ use std::process::Command;
 use cetera_testbed::shell::run;
 use cetera_testbed::wait::until;
 
+use super::replicas::REPLICA;
 use super::{Site, await_page};
 use crate::ctl::Ctl as _;
 use crate::group::listing;
 use crate::programs::CETERA;
+use crate::programs::Implementation::Cetera;
 
 fn revision(site: &Site) -> i64 {
+    header(site, "revision")
+}
+
+fn header(site: &Site, field: &str) -> i64 {
     let response: serde_json::Value =
         serde_json::from_str(&site.hosts[0].ok(&["get", "key", "-w=json"])).expect("JSON");
-    response["header"]["revision"].as_i64().expect("a revision")
+    response["header"][field].as_i64().expect("a number")
 }
 
 #[test]
@@ -24,7 +30,7 @@ fn the_backup_is_restored_only_when_every_member_opts_in() {
     site.flags = vec![format!("--backup-url={url}"), "--backup-interval=50ms".to_owned()];
     let site = site.bootstrap();
     for round in 0..2 {
-        let before = revision(&site);
+        let (before, term) = (revision(&site), header(&site, "raft_term"));
         let list = || run(Command::new(CETERA).args(["backup", "list", &url])).unwrap_or_default();
         until("the write to be archived", || list().contains(&format!(" to {before},")));
         (0..3).for_each(|at| site.hosts[at].wipe());
@@ -40,6 +46,7 @@ fn the_backup_is_restored_only_when_every_member_opts_in() {
         site.start(2, &["--backup-auto-restore"]);
         site.await_full_strength();
         assert!(revision(&site) >= before + 1_000_000_000);
+        assert!(header(&site, "raft_term") > term);
         let error = site.hosts[1].ctl(&["get", "key", &format!("--rev={before}")]).expect_err("compacted");
         assert!(error.contains("has been compacted"), "{error}");
         site.hosts[0].ok(&["put", "key", "kept"]);
@@ -71,4 +78,67 @@ fn the_backup_of_a_cluster_that_is_still_writing_is_not_restored() {
         site.hosts[0].ok(&["put", "key", "kept"]);
         site.hosts[1].log().contains("a running cluster still writes to it")
     });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn the_term_rises_with_every_recovery() {
+    let mut site = Site::with_backup(1);
+    let (file, mut term) = (site.hosts.dir.path().join("first.db"), header(&site, "raft_term"));
+    site.hosts[0].ok(&["snapshot", "save", &file.to_string_lossy()]);
+    // After the first restore, only the archive knows the term.
+    for forces in [false, true, false] {
+        if !forces {
+            let member = &site.hosts[0];
+            member.wipe();
+            let identity = ["--name=m0", "--initial-advertise-peer-urls", &member.peer_url(), &listing([member])];
+            run(Cetera.restore(&file).args(identity).arg("--data-dir").arg(member.data_dir())).expect("restored");
+        }
+        site.start(0, if forces { &["--force-new-cluster"] } else { &[] });
+        await_page(site.hosts[0].await_ready(), "/metrics", "cetera_backup_archiving 1");
+        let before = std::mem::replace(&mut term, header(&site, "raft_term"));
+        assert!(term > before + 500, "{before}, then {term}");
+    }
+    site.flags.clear();
+    site.start(0, &["--force-new-cluster"]);
+    site.hosts[0].await_ready();
+    assert!(header(&site, "raft_term") > term + 500);
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn an_automatic_restore_waits_until_a_replica_proves_to_be_older() {
+    let mut site = Site::with_backup(1).with_replica();
+    site.hosts[REPLICA].kill();
+    site.put_and_restore(0, "archived");
+    site.hosts[0].wipe();
+    site.start(0, &["--backup-auto-restore"]);
+    site.await_status(0, "It is waiting for m3, which is unreachable");
+    site.start(0, &[]);
+    let flags = std::mem::take(&mut site.flags);
+    site.start_replica(REPLICA, &["--read-replica"]);
+    site.flags = flags;
+    site.await_status(REPLICA, "restore the continuous backup");
+    site.start(0, &["--backup-auto-restore"]);
+    site.assert_value(0, "latest", "archived");
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn an_automatic_restore_never_replaces_a_newer_replica() {
+    let mut site = Site::with_backup(1).with_replica();
+    site.put_and_restore(0, "archived");
+    let flags = std::mem::take(&mut site.flags);
+    site.start(0, &[]);
+    site.start_replica(REPLICA, &["--read-replica"]);
+    site.hosts[0].await_ready().ok(&["put", "latest", "replicated"]);
+    site.assert_value(REPLICA, "latest", "replicated");
+    site.hosts[REPLICA].stop();
+    site.hosts[0].wipe();
+    site.start(0, &[&flags[0], &flags[1], "--backup-auto-restore"]);
+    site.await_status(0, "It is waiting for m3, which is unreachable");
+    site.start_replica(REPLICA, &["--read-replica"]);
+    site.await_status(0, "continue from m3");
+    site.ask_to_force(REPLICA);
+    site.assert_value(0, "latest", "replicated");
 }

@@ -56,8 +56,15 @@ impl Runbook {
             let max_learners = self.rng.pick(&[1, 1, 2]);
             let policy = Policy { is_auto: true, token, max_learners, ..Policy::default() };
             let restores = self.rng.chance(500);
-            self.host(machine).auto =
-                Some(Auto { plan, policy, restores, creates: false, crash_next_creation: None, shell: None });
+            self.host(machine).auto = Some(Auto {
+                plan,
+                policy,
+                restores,
+                creates: false,
+                crash_next_creation: None,
+                sole_witness: None,
+                shell: None,
+            });
         }
         self.wipe(machines);
         machines.iter().for_each(|machine| self.update_list(*machine));

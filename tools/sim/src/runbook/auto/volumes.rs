@@ -9,6 +9,8 @@ use crate::scenario::ScriptError;
 
 /// Long enough for a starting member to read the archive and to give up on an election.
 const DETECTION_US: u64 = 12_000_000;
+/// The one-way delay to a store that responds to every request, but needs over five seconds for a member's reads.
+const SLOW_STORE_US: (u64, u64) = (300_000, 500_000);
 
 impl Runbook {
     /// Reverts any number of members to snapshots, except all of them unless the archive has the newer writes.
@@ -32,8 +34,11 @@ impl Runbook {
             self.backup().set_healed(true);
             let current = self.copy_volumes(&everyone);
             self.mount(old);
+            let usual_us = self.backup().delay_us;
+            self.backup().delay_us = self.rng.pick(&[usual_us, SLOW_STORE_US]);
             self.start(&everyone);
             self.stay_stopped(&everyone, Cause::Outdated)?;
+            self.backup().delay_us = usual_us;
             self.mount(current);
         } else {
             victims.iter().for_each(|machine| self.ensure_lists_any(*machine, &kept));
@@ -102,8 +107,16 @@ impl Runbook {
         self.script.until("the survivor serves", |script| script.world.hosts[survivor].is_serving())?;
         self.put_key(survivor)?;
         self.script.world.revision_min = self.cluster.model.revision;
+        if self.plan.backup && self.rng.chance(500) {
+            self.await_archive(&[survivor])?;
+            self.backup().set_healed(true);
+        } else {
+            let witness = (survivor, self.host(survivor).starts());
+            dropped.iter().for_each(|machine| self.auto(*machine).sole_witness = Some(witness));
+        }
         self.start(dropped);
         self.stay_stopped(dropped, Cause::Superseded)?;
+        dropped.iter().for_each(|machine| self.auto(*machine).sole_witness = None);
         self.stop(&machines);
         self.start(dropped);
         self.stay_stopped(dropped, Cause::Superseded)?;

@@ -1,0 +1,61 @@
+//! Tests how a starting member reads the archive.
+
+use std::sync::Arc;
+
+use super::World;
+use crate::archiver::Options;
+use crate::store::{Faults, StoreErrorKind};
+
+fn restart(world: &World, faults: Faults) -> Arc<World> {
+    let world = World::with(world.cluster.clone(), world.store.fork(), Options::default());
+    world.member(1).lock().awaits_archive = true;
+    world.store.set_faults(faults);
+    world
+}
+
+/// Repeats the attempts that are due before the next interval.
+fn inquire(world: &World) {
+    for _ in 0..200 {
+        if world.archiver(1).is_due() {
+            world.archiver(1).sync();
+        }
+        world.cluster.advance(200);
+    }
+    assert!(!world.archiver(1).is_due());
+}
+
+#[test]
+fn each_response_counts_as_progress_once() {
+    for failed_percent in [0, 60] {
+        let world = restart(&World::running(Options::default()), Faults { failed_percent, ..Faults::default() });
+        inquire(&world);
+        assert!(failed_percent > 0 || world.store.calls() == 9);
+        assert_eq!(world.member(1).lock().evidence.take().unwrap().ends[0].index, world.cluster.index());
+        world.archiver(1).sync();
+        assert_eq!(world.member(1).lock().progress, 9);
+    }
+}
+
+#[test]
+fn errors_are_not_progress() {
+    let denied = Faults { outage: Some(StoreErrorKind::Denied), ..Faults::default() };
+    for (faults, progress) in [(denied, 0), (Faults { fail_after: Some(1), ..Faults::default() }, 1)] {
+        let world = restart(&World::running(Options::default()), faults);
+        inquire(&world);
+        world.store.set_faults(faults);
+        world.archiver(1).sync();
+        assert_eq!(world.member(1).lock().progress, progress);
+    }
+}
+
+#[test]
+fn only_a_recovered_cluster_learns_the_term_of_its_id() {
+    let world = World::running(Options::default());
+    for (branch, cluster_id, term) in [(0, 0xc1, 0), (1, 0xc1, 2), (1, 0xc2, 0)] {
+        world.cluster.lock().history.branch = branch;
+        world.cluster.lock().cluster_id = cluster_id;
+        let world = restart(&world, Faults::default());
+        inquire(&world);
+        assert_eq!(world.member(1).lock().evidence.take().unwrap().previous_term, term);
+    }
+}

@@ -1,0 +1,83 @@
+//! Compares the surviving copies of a cluster's data, and recommends how to recover from the loss of its quorum.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use super::report::{BackupEnd, Phase, Report};
+use crate::conditions::{Condition, Finding};
+
+/// Precedes the advice in an applicant's report.
+pub(super) const NO_QUORUM: &str = "It cannot join, because the cluster has data but no quorum.";
+
+/// Recommends the newest copy. The reports of empty processes contribute what they have found in the backup.
+pub(super) fn recovery_advice(reports: &[&Report]) -> String {
+    let holders: Vec<&Report> = reports.iter().copied().filter(|it| it.phase() == Phase::Member).collect();
+    // Terms of different histories are not comparable.
+    if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
+        return describe_conflict(holders[0], other);
+    }
+    let backups = || reports.iter().filter_map(|report| report.backup.as_ref()).filter(|backup| backup.index > 0);
+    let is_behind_backup = |member: &Report| {
+        holders.iter().any(|it| it.archived_index > member.last_index)
+            || backups().any(|backup| backup.compare(member) == Some(Ordering::Greater))
+    };
+    let recovery = match newest(&holders) {
+        Some(member) if is_behind_backup(member) => format!(
+            "restore the continuous backup, which is newer than the log of any reachable member: first stop {}, move \
+             the data aside, and then follow the recovery guide",
+            holders.iter().map(|it| it.label()).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ")
+        ),
+        Some(member) => continue_from(member, backups().find(|backup| backup.compare(member).is_none())),
+        None => "restore a backup".to_owned(),
+    };
+    let mut advice =
+        format!("Start or reconnect the members that have data. If a majority is lost for good, {recovery}.");
+    let listed = holders.iter().max_by_key(|it| it.rank()).into_iter().flat_map(|it| &it.members);
+    for replica in listed.filter(|it| it.is_replica() && reports.iter().all(|report| report.name != it.name)) {
+        advice +=
+            &format!(" The read replica {} may have newer data, so start or reconnect it first.", replica.label());
+    }
+    let is_unread = reports.iter().all(|it| it.backup.is_none() && it.archived_index == 0);
+    if is_unread && reports.iter().any(|it| it.has_backup == Some(true)) {
+        advice += " No member has been able to compare the continuous backup, so check `cetera backup list` first.";
+    }
+    advice
+}
+
+/// Returns the member with the newest usable data.
+fn newest<'a>(holders: &[&'a Report]) -> Option<&'a Report> {
+    let intact = holders.iter().filter(|it| it.can_be_forced()).max_by_key(|it| it.rank());
+    // A member without its directory can save only what it has applied.
+    let lost = holders.iter().filter(|it| it.is_lost && !it.is_fenced).max_by_key(|it| (it.revision, it.rank()));
+    let is_ahead = |one: &Report, other: &Report| {
+        one.revision > other.revision && (one.last_term, one.last_index) > (other.last_term, other.last_index)
+    };
+    lost.filter(|lost| intact.is_none_or(|intact| is_ahead(lost, intact))).or(intact).copied()
+}
+
+/// `foreign` is a backup that cannot be compared with the member's log.
+fn continue_from(member: &Report, foreign: Option<&BackupEnd>) -> String {
+    let name = member.label();
+    match foreign {
+        _ if member.is_lost => format!(
+            "run `etcdctl snapshot save` against {name} before you stop it, because it has the newest reachable data, \
+             and restore that snapshot"
+        ),
+        Some(backup) => format!(
+            "choose between {name} ({}) and the continuous backup (revision {}), which have different histories: \
+             either stop {name}, move its data aside and restore the backup, or use force-new-cluster on it",
+            member.position(),
+            backup.revision
+        ),
+        None => format!(
+            "continue from {name}, which has the newest reachable log, unless a backup is newer: create the file \
+             `force-new-cluster` in its data directory or, without `auto`, start it once with --force-new-cluster. \
+             Writes that only the lost members had are then gone"
+        ),
+    }
+}
+
+pub(super) fn describe_conflict(one: &Report, other: &Report) -> String {
+    let names = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
+    Finding::between(Condition::HistoryConflict, &names).text
+}
