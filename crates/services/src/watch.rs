@@ -288,7 +288,7 @@ impl WatchService {
     pub(crate) fn on_load_result(&mut self, is_loaded: bool) {
         self.is_load_rejected = !is_loaded;
         if is_loaded {
-            self.hub.end_load();
+            self.hub.complete_load();
         }
     }
 

@@ -3,7 +3,7 @@
 use cetera_bugs::{Bug, is_injected};
 use cetera_mvcc::{EventRec, LogError, MvccError, Summary};
 
-use super::loads::{MISSES_MAX, Reader};
+use super::loads::Reader;
 use super::serve::Pass;
 use super::table::Group;
 use super::watcher::{State, Watcher};
@@ -134,7 +134,7 @@ impl Hub {
     /// Returns a group's next changes from the log, and the revision at which it continues.
     fn read_history(&mut self, group: u8, at: i64) -> Result<(Vec<EventRec>, i64), LogError> {
         let Group { targets, summary, misses, .. } = &mut self.groups[usize::from(group)];
-        let may_block = *misses >= MISSES_MAX;
+        let may_block = *misses >= self.loads.misses_max();
         let large_bytes = LARGE_PARTS * self.options.part_bytes;
         if summary.revision != at {
             let view = if may_block { self.view.clone() } else { self.view.clone().nonblocking() };

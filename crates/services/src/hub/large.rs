@@ -80,6 +80,7 @@ impl Hub {
         let owner = self.streams.at_mut(stream);
         let Some(transfer) = owner.transfers.front_mut().filter(|_| !owner.full) else { return Ok(()) };
         let limits = Limits {
+            misses_max: self.loads.misses_max(),
             part_bytes: if owner.is_internal { usize::MAX } else { part_bytes },
             cuts_events: self.is_backlogged && !owner.is_internal,
             fragment_bytes: (owner.is_internal || transfer.flags() & FRAGMENT != 0)

@@ -2,6 +2,9 @@
 //!
 //! One load is in flight at a time, and the next covers every reader that was suspended in the meantime. A resumed
 //! reader simply tries again, so a load that was rejected or whose records were evicted affects only latency.
+//!
+//! Some file systems never report a page as cached. Once several loads in a row have had no visible effect, a reader
+//! gets one load, and then reads regardless.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +13,10 @@ use cetera_mvcc::{Cold, EventRec, Location, View};
 use super::Hub;
 
 /// The number of consecutive misses after which a reader waits for the disk once. This ensures progress if loads are
-/// rejected or evicted every time. It exceeds the number of loads that a seek through a whole segment needs.
+/// rejected every time. It exceeds the number of loads that a seek through a whole segment needs.
 pub(super) const MISSES_MAX: u8 = 32;
+/// The number of consecutive loads without a visible effect that rules out a chance eviction.
+pub(super) const FUTILE_LOADS_MAX: u8 = 3;
 /// Limits on the previous pairs that are loaded for one reader at a time.
 const PREVIOUS_RECORDS_MAX: usize = 4 << 10;
 const PREVIOUS_BYTES_MAX: usize = 8 << 20;
@@ -33,9 +38,18 @@ pub(super) struct Loads {
     queued: BTreeMap<Reader, Option<Cold>>,
     /// The readers of the load in flight, if there is one.
     in_flight: Option<BTreeSet<Reader>>,
+    /// The last records of that load.
+    sample: Option<Cold>,
+    /// The number of consecutive completed loads whose sample was still not in memory.
+    futile: u8,
 }
 
 impl Loads {
+    /// Returns the number of consecutive misses after which a reader may wait for the disk.
+    pub(super) fn misses_max(&self) -> u8 {
+        if self.futile >= FUTILE_LOADS_MAX { 1 } else { MISSES_MAX }
+    }
+
     pub(super) fn suspend(&mut self, reader: Reader, cold: Option<Cold>) {
         self.queued.insert(reader, cold);
     }
@@ -83,11 +97,22 @@ impl Hub {
         }
         let queued = std::mem::take(&mut self.loads.queued);
         self.loads.in_flight = Some(queued.keys().copied().collect());
-        Some(queued.into_values().flatten().collect())
+        let records: Vec<Cold> = queued.into_values().flatten().collect();
+        self.loads.sample = records.last().cloned();
+        Some(records)
+    }
+
+    /// Like [`Hub::end_load`], for a load that was carried out. Also records whether it helped.
+    pub(crate) fn complete_load(&mut self) {
+        if let Some(sample) = &self.loads.sample {
+            self.loads.futile = if sample.is_loaded() { 0 } else { self.loads.futile.saturating_add(1) };
+        }
+        self.end_load();
     }
 
     /// Resumes the readers of the load in flight, whether or not it succeeded.
     pub fn end_load(&mut self) {
+        self.loads.sample = None;
         let mut watchers = Vec::new();
         for reader in self.loads.in_flight.take().unwrap_or_default() {
             match reader {

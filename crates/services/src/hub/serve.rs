@@ -8,7 +8,7 @@ use cetera_mvcc::{Cold, EventRec, LogError, Summary, View};
 use cetera_node::event::EventBatch;
 
 use super::encode::{Head, Origin, fragments, put_event};
-use super::loads::{Lookahead, MISSES_MAX, Reader};
+use super::loads::{Lookahead, Reader};
 use super::previous::Retained;
 use super::table::StreamKey;
 use super::targets::Target;
@@ -314,7 +314,7 @@ impl Hub {
                         deferred.parked.push((*slot, main(hits[body.end])));
                         break;
                     }
-                    let (end, may_block) = (body.end, watcher.misses >= MISSES_MAX);
+                    let (end, may_block) = (body.end, watcher.misses >= self.loads.misses_max());
                     let mut cold = None;
                     if may_block || !body.ends_at_cold {
                         body.ends_at_cold = false;

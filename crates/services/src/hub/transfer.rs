@@ -12,7 +12,7 @@ use cetera_mvcc::{ChangeCursor, Cold, LargeRevision, LogError, MvccError, View};
 
 use super::Failure;
 use super::encode::{Head, Origin, event_len, put_event};
-use super::loads::{Lookahead, MISSES_MAX};
+use super::loads::Lookahead;
 use super::targets::Keys;
 use super::watcher::{PREV_KV, Watcher, filter};
 
@@ -90,6 +90,8 @@ struct Message {
 
 #[derive(Copy, Clone)]
 pub(super) struct Limits {
+    /// The number of consecutive misses after which a step waits for the disk.
+    pub(super) misses_max: u8,
     /// The size at which a part is complete.
     pub(super) part_bytes: usize,
     /// Whether a part may end inside an event. The next part must then read that event again.
@@ -163,7 +165,7 @@ impl Transfer {
             let is_included = self.flags & PREV_KV != 0 && view.has_whole(self.revision());
             self.previous = if is_included { Previous::From(view.clone()) } else { Previous::Omitted };
         }
-        let (cursor, may_block) = (self.cursor, self.misses >= MISSES_MAX);
+        let (cursor, may_block) = (self.cursor, self.misses >= limits.misses_max);
         let changes = if may_block { self.changes.clone() } else { self.changes.clone().nonblocking() };
         let step = match self.stage {
             Stage::Measuring { .. } => self.measure(&changes, limits, budget),

@@ -73,6 +73,11 @@ impl Cold {
         }
     }
 
+    /// Returns whether the range that [`Cold::load`] reads last is in memory.
+    pub fn is_loaded(&self) -> bool {
+        self.ranges.last().is_none_or(|(file, offset, len)| file.is_cached(*offset, *len))
+    }
+
     /// Loads the ranges, concurrently where the file system can. Blocks on disk I/O.
     pub fn load(&self) {
         // Request the other ranges before waiting for the first.

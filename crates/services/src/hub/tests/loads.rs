@@ -3,7 +3,7 @@
 use cetera_mvcc::Cold;
 
 use super::*;
-use crate::hub::loads::MISSES_MAX;
+use crate::hub::loads::{FUTILE_LOADS_MAX, MISSES_MAX};
 
 impl World {
     /// Runs until no work remains. Carries out each load if `is_loaded`, and otherwise only reports it as finished.
@@ -14,8 +14,10 @@ impl World {
             let Some(records) = self.hub.begin_load() else { return loads };
             if is_loaded {
                 records.iter().for_each(Cold::load);
+                self.hub.complete_load();
+            } else {
+                self.hub.end_load();
             }
-            self.hub.end_load();
         }
         panic!("the watchers make no progress");
     }
@@ -68,6 +70,28 @@ fn readers_wait_for_the_disk_once_loads_keep_failing() {
     world.take(stream);
     assert_eq!(world.settle_with_loads(false), usize::from(MISSES_MAX));
     assert_eq!(lines(&world.take(stream)), ["1@4 a=3:4(2:3)"]);
+}
+
+#[test]
+fn each_read_takes_one_load_if_no_page_is_ever_reported_as_cached() {
+    let mut world = World::new(HubOptions::default());
+    world.put("a", "1");
+    world.put("a", "2");
+    world.publish();
+    world.vfs.hide_cache();
+    for loads in [FUTILE_LOADS_MAX, 1] {
+        let stream = world.hub.open();
+        world.create(stream, Create { start_revision: 2, ..on("a") });
+        assert_eq!(world.settle_with_loads(true), usize::from(loads));
+        assert_eq!(lines(&world.take(stream)), ["0@1 created", "0@3 a=1:2 a=2:3"]);
+    }
+
+    let stream = world.hub.open();
+    world.create(stream, with_previous(on("a")));
+    world.put("a", "3");
+    world.take(stream);
+    assert_eq!(world.settle_with_loads(true), 1);
+    assert_eq!(lines(&world.take(stream)), ["0@4 a=3:4(2:3)"]);
 }
 
 #[test]
