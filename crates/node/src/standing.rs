@@ -126,6 +126,8 @@ pub(crate) struct Evidence {
     stamps: BTreeMap<u64, HistoryStamp>,
     /// The latest entry that another member has applied.
     committed: Position,
+    /// That member, and the epoch of that entry.
+    witness: Option<(u64, Epoch)>,
     /// The term of a leader that remembers a longer log for this member, or 0.
     pub(crate) reverted_term: u64,
     /// The history of a member that dropped this one with `--force-new-cluster`.
@@ -152,10 +154,22 @@ impl Evidence {
     /// Takes the stamp of an accepted message from a member.
     pub(crate) fn heard(&mut self, member: u64, stamp: &HistoryStamp) {
         let applied = Position(stamp.epoch.map_or(0, |epoch| epoch.term), stamp.applied_index);
-        self.committed = self.committed.max(applied);
+        if applied > self.committed {
+            (self.committed, self.witness) = (applied, stamp.epoch.map(|epoch| (member, epoch)));
+        }
         self.is_verified |= stamp.is_verified;
         if !self.has_started {
             self.stamps.insert(member, *stamp);
+        }
+    }
+
+    /// Forgets the latest entry that another member has applied, if it belongs to a fork: either that member is
+    /// `forked`, or the own log contradicts the entry. A first stamp may not show the fork, and no log on this side of
+    /// it can ever contain the entry.
+    pub(crate) fn retract(&mut self, forked: Option<u64>, epochs: &Epochs, applied_index: u64) {
+        let Some((member, epoch)) = self.witness else { return };
+        if forked == Some(member) || epochs.contradict(applied_index, &epoch, self.committed.1) {
+            (self.committed, self.witness) = Default::default();
         }
     }
 

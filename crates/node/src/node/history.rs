@@ -6,7 +6,7 @@ use cetera_proto::raftpb::MessageType;
 
 use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal};
-use crate::history::{Admission, History};
+use crate::history::{Admission, Conflict, History};
 use crate::limits;
 use crate::standing::{Evidence, Standing};
 
@@ -24,6 +24,12 @@ impl Node {
         // A log with more than the bootstrap entries, whose term is 1, shows that nothing was lost.
         let may_adopt = leads || self.group.last_term() > 1;
         let admission = self.peers.admit(from, stamp, may_adopt, &self.state, self.now_ms);
+        if self.standing != Standing::Current {
+            // A member that was wiped or restored since then was still right about its former log.
+            let has_forked = History::of(stamp).is_decided()
+                && matches!(self.peers.conflict_of(from), Some(Conflict::Forked | Conflict::Reported));
+            self.evidence.retract(has_forked.then_some(from), self.state.epochs(), self.state.applied_index());
+        }
         // A joiner has just learned that etcd wrote the log that it will replay.
         if self.peers.history().is_from_etcd() && !self.state.is_migrating() && self.state.feature_level() == 0 {
             self.state.begin_migration();

@@ -80,6 +80,22 @@ fn a_member_that_is_behind_is_outdated_only_with_most_voters() {
 }
 
 #[test]
+fn an_entry_of_a_fork_does_not_block_elections() {
+    let (members, epoch) = (voters(3), Some(Epoch { term: 3, first_index: 12, mark: 1 }));
+    for (forked, applied_index, expected) in [
+        (None, 10, Standing::Behind),
+        (Some(3), 10, Standing::Behind),
+        (Some(2), 10, Standing::Current),
+        (None, 12, Standing::Current),
+    ] {
+        let mut evidence = Evidence { has_started: true, ..starting(false) };
+        evidence.heard(2, &HistoryStamp { epoch, ..stamp(20) });
+        evidence.retract(forked, &EPOCHS, applied_index);
+        assert_eq!(decide(&evidence, &own(&members, 0)), expected, "{forked:?} {applied_index}");
+    }
+}
+
+#[test]
 fn the_timeline_of_a_copy_does_not_stop_the_original() {
     let forked = ArchiveEnd { epoch: Some(Epoch { term: 3, first_index: 8, mark: 1 }), ..end(20) };
     let (members, mut evidence) = (voters(1), starting(true));
