@@ -7,21 +7,21 @@ const PACKAGE: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "ce
 /// The page that records which seed finds each injected bug.
 pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 
-/// The modes of the simulator, and the number of seeds that the gate runs in each.
+/// The modes of the simulator, and the number of seeds that the gate runs in each. Every seed draws further features.
 const MODES: [(&str, u64); 13] = [
     ("--members 1", 32),
     ("--members 3", 32),
-    ("--compression --members 3", 16),
+    ("--compression --members 3", 8),
     ("--members 5", 16),
     ("--backup --members 1", 8),
-    ("--backup --members 3", 32),
-    ("--limits --backup --members 3", 16),
+    ("--backup --members 3", 16),
+    ("--limits --backup --members 3", 8),
     ("--auto", 30),
     ("--networks", 30),
     ("--volumes", 40),
-    ("--runbooks --backup", 40),
+    ("--runbooks --backup", 24),
     ("--runbooks", 100),
-    ("--compression --runbooks --backup", 16),
+    ("--compression --runbooks --backup", 8),
 ];
 
 /// Runs one of the simulator's binaries.

@@ -193,6 +193,26 @@ bugs! {
     UnknownBudgetBlocksWrites = "unknown-budget-blocks-writes",
     /// A read replica without room blocks writes.
     ReplicaBlocksWrites = "replica-blocks-writes",
+
+    // Leader placement.
+    /// A leader never hands over to a voter with a higher priority.
+    PriorityIgnored = "priority-ignored",
+    /// A leader that the operator chose hands over to a voter with a higher priority or a lower latency.
+    ChosenLeaderYields = "chosen-leader-yields",
+
+    // Limits.
+    /// A limit is compared with the usage before a write instead of after it.
+    LimitIgnoresGrowth = "limit-ignores-growth",
+    /// A checkpoint omits the limits.
+    LimitsForgotten = "limits-forgotten",
+
+    // Compression.
+    /// A member compresses before the feature level allows it.
+    CompressesEarly = "compresses-early",
+    /// A record that was compressed against another is read without it.
+    DeltaReadWithoutFrame = "delta-read-without-frame",
+    /// A limit counts the compressed size of an overwritten value, which differs between members.
+    LimitCountsCompressed = "limit-counts-compressed",
 }
 
 impl Bug {

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_state::State;
 use cetera_state::version::COMPRESSION_FEATURE_LEVEL;
 use cetera_storage::compression::Compression;
@@ -56,5 +57,5 @@ impl Format {
 
 /// Returns whether the feature level allows compression. During a migration, that level is 0.
 pub(crate) fn allows_compression(state: &State) -> bool {
-    state.feature_level() >= COMPRESSION_FEATURE_LEVEL
+    state.feature_level() >= COMPRESSION_FEATURE_LEVEL || is_injected(Bug::CompressesEarly)
 }

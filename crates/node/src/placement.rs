@@ -7,6 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use cetera_bugs::{Bug, is_injected};
+
 use crate::conditions::{Condition, Conditions};
 use crate::limits;
 use crate::topology::{Duties, is_clearly_faster};
@@ -110,7 +112,7 @@ fn reason(leader: &Candidate, other: &Candidate, is_pinned: bool, rules: Rules) 
     } else if other.drops > leader.drops && !leader.conditions.is_unreliable() {
         None
     } else if other.priority > leader.priority {
-        Some(Reason::Priority)
+        (!is_injected(Bug::PriorityIgnored)).then_some(Reason::Priority)
     } else {
         other.gain(leader, 0).filter(|_| other.priority == leader.priority || !leader.is_healthy())
     }
@@ -209,7 +211,8 @@ impl Placement {
         rules: Rules,
         now_ms: u64,
     ) -> Option<(u64, Reason)> {
-        let reasons: Vec<_> = others.iter().map(|it| (it, reason(leader, it, self.pin.is_some(), rules))).collect();
+        let is_pinned = self.pin.is_some() && !is_injected(Bug::ChosenLeaderYields);
+        let reasons: Vec<_> = others.iter().map(|it| (it, reason(leader, it, is_pinned, rules))).collect();
         let weigh = |(other, reason): &(&Candidate, Option<Reason>)| {
             let ms = self.evidence_ms.get(&other.member).copied().unwrap_or(0);
             let ms = if reason.is_some() { ms + rules.tick_ms } else { ms.saturating_sub(rules.tick_ms) };

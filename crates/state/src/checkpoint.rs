@@ -168,7 +168,7 @@ impl State {
             migrating: self.is_migrating(),
             from_etcd: self.versions.rules != Rules::Native,
             boundaries: self.boundaries.0.clone(),
-            limits: self.usage_limits.iter().cloned().collect(),
+            limits: self.usage_limits.iter().filter(|_| !is_injected(Bug::LimitsForgotten)).cloned().collect(),
         };
         StateTables {
             leases: self.leases.snapshot(),

@@ -19,11 +19,14 @@ use self::clocks::{Clocks, DAY_MS};
 use self::ledger::Ledger;
 pub(crate) use self::properties::{Restorer, reader_on};
 use self::truth::{Fingerprint, Truth};
+use crate::allowances::{Allowances, Fault};
 use crate::plan::Plan;
 use crate::rng::{SimRng, Stream};
 
 /// The shortest and longest time for which the store stays healthy or faulty, or a clock stays wrong.
 const SPELL_US: (u64, u64) = (200_000, 20_000_000);
+/// A longer one-way delay to the store counts as a fault.
+const SLOW_US: u64 = 20_000;
 const INTERVALS_MS: [u64; 3] = [300, 1_000, 5_000];
 const BASE_INTERVALS_MS: [u64; 3] = [5_000, 15_000, 3_600_000];
 const RETENTIONS_MS: [u64; 4] = [0, 7 * DAY_MS, 3_000, 20_000];
@@ -67,6 +70,8 @@ pub(crate) struct Backup {
     last_outage_us: u64,
     /// The end of the store's latest faults.
     pub(crate) faulty_until_us: u64,
+    /// How often a response has renewed the wait of a starting member.
+    pub(crate) renewals: u64,
     is_healed: bool,
     /// Whether listings are incomplete at the moment.
     omits_objects: bool,
@@ -77,10 +82,11 @@ pub(crate) struct Backup {
     /// The latest state of each timeline, and the version of its ledger at which that was restored.
     latest: BTreeMap<u32, (u64, Result<Fingerprint, String>)>,
     pub(crate) counts: BTreeMap<&'static str, u64>,
+    allowances: Allowances,
 }
 
 impl Backup {
-    pub(crate) fn new(plan: &Plan, machines: usize) -> Self {
+    pub(crate) fn new(plan: &Plan, machines: usize, allowances: Allowances) -> Self {
         let (mut rng, is_varied) = (SimRng::new(plan.seed, Stream::Backup), plan.runbook && !plan.auto);
         let options = Options {
             interval_ms: rng.pick(&INTERVALS_MS),
@@ -101,7 +107,11 @@ impl Backup {
             has_timelines: plan.runbook,
             usual: Flags { options, keys: rng.chance(500).then_some(USUAL_KEY) },
             flags: vec![None; machines],
-            unusual_per_mille: if is_varied { rng.pick(&[0, 100, 400]) } else { 0 },
+            unusual_per_mille: if is_varied || plan.is_mixed && !plan.is_scripted() {
+                rng.pick(&[0, 100, 400])
+            } else {
+                0
+            },
             jumps_per_mille: if is_varied { rng.pick(&[0, 300, 1_000]) } else { 0 },
             shortest_retention_ms: u64::MAX,
             runs_etcd: false,
@@ -112,6 +122,7 @@ impl Backup {
             lasting,
             faulty_until_us: 0,
             last_outage_us: if !plan.runbook && rng.chance(200) { rng.within(0, 50_000_000) } else { u64::MAX },
+            renewals: 0,
             is_healed: false,
             omits_objects: false,
             clocks: Clocks::new(machines, &mut rng),
@@ -119,6 +130,7 @@ impl Backup {
             ledgers: BTreeMap::new(),
             latest: BTreeMap::new(),
             counts: BTreeMap::new(),
+            allowances,
             rng,
         }
     }
@@ -129,7 +141,7 @@ impl Backup {
         flags.options.seed = rng.bits();
         let mut is_on = !self.runs_etcd;
         if is_on && !self.is_healed && rng.chance(self.unusual_per_mille) {
-            match (rng.below(8), flags.keys) {
+            match (rng.below(if self.is_varied { 8 } else { 2 }), flags.keys.filter(|_| self.is_varied)) {
                 (0, _) => is_on = false,
                 (1..=3, Some(_)) => (flags.keys, flags.options.allows_plaintext) = (None, rng.chance(200)),
                 (4, Some(_)) => flags.keys = Some(OTHER_KEY),
@@ -173,6 +185,7 @@ impl Backup {
         };
         self.store.set_faults(faults);
         if name != "store-healthy" {
+            self.allowances.injected(Fault::StoreFailure);
             self.faulty_until_us = now_us + lasts_us;
         }
         self.omits_objects = faults.unlisted_percent > 0;
@@ -218,7 +231,11 @@ impl Backup {
     }
 
     pub(crate) fn delay_us(&mut self) -> u64 {
-        self.rng.skewed(self.delay_us.0, self.delay_us.1)
+        let delay_us = self.rng.skewed(self.delay_us.0, self.delay_us.1);
+        if delay_us > SLOW_US {
+            self.allowances.injected(Fault::SlowStore);
+        }
+        delay_us
     }
 
     pub(crate) fn count(&mut self, name: &'static str, count: u64) {

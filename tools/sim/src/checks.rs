@@ -8,6 +8,7 @@ use cetera_raft::Entry;
 use cetera_storage::wal::WalEntry;
 use prost::Message as _;
 
+use crate::allowances::{Allowance, Allowances, Fault};
 use crate::trace::digest;
 
 /// A model of one member's log on disk.
@@ -155,12 +156,15 @@ struct Lineage {
     participants: BTreeSet<u64>,
     /// The run has made the members diverge on purpose: their states differ until they are repaired.
     diverged: bool,
+    /// Disks were reverted before all members had every entry, so their logs may fork.
+    may_fork: bool,
 }
 
 /// The invariants that span members.
 #[derive(Debug)]
 pub(crate) struct Checks {
     pub(crate) violations: Vec<String>,
+    pub(crate) allowances: Allowances,
     /// Every history so far. Only runbooks have more than one.
     lineages: Vec<Lineage>,
     /// Index into `lineages`, by member.
@@ -192,6 +196,7 @@ impl Checks {
         let initial_members: Vec<u64> = ids.iter().copied().filter(|id| *id != 0).collect();
         Self {
             violations: Vec::new(),
+            allowances: Allowances::default(),
             lineages: vec![Lineage { committed: initial_members.len() as u64, ..Lineage::default() }],
             lineage_of: vec![0; members],
             applied: vec![0; members],
@@ -216,6 +221,9 @@ impl Checks {
 
     /// Begins a history whose entries through `committed` need no quorum, and returns its number.
     pub(crate) fn begin_history(&mut self, committed: u64) -> usize {
+        if self.leaders() > 0 {
+            self.allowances.injected(Fault::SecondHistory);
+        }
         self.lineages.push(Lineage { committed, ..Lineage::default() });
         self.lineages.len() - 1
     }
@@ -244,6 +252,27 @@ impl Checks {
     /// Suspends or resumes the comparison of states in this member's history, and with it the ban on repairs.
     pub(crate) fn set_diverged(&mut self, member: usize, diverged: bool) {
         self.lineage(member).diverged = diverged;
+        self.allowances.injected(Fault::Divergence);
+    }
+
+    fn excuses_divergence(&mut self, member: usize) -> bool {
+        self.lineage(member).diverged && self.allowances.grant(Allowance::DivergedStates)
+    }
+
+    pub(crate) fn excuses_damage(&self, member: usize) -> bool {
+        self.corrupted[member] && self.allowances.grant(Allowance::DamagedMember)
+    }
+
+    /// Suspends the comparisons in this member's history, until [`Checks::end_race`].
+    pub(crate) fn begin_race(&mut self, member: usize) {
+        self.lineage(member).may_fork = self.allowances.grant(Allowance::RacingLogs);
+    }
+
+    /// Resumes the comparisons from this member's log, which all members now share.
+    pub(crate) fn end_race(&mut self, member: usize) {
+        let (committed, lineage) = (self.last_index(member), self.lineage(member));
+        let Lineage { departed, participants, previous_term, .. } = std::mem::take(lineage);
+        *lineage = Lineage { committed, departed, participants, previous_term, ..Lineage::default() };
     }
 
     /// Records a disk wipe. Acknowledgments still in flight remain valid, but the disk is empty if the member restarts.
@@ -304,7 +333,7 @@ impl Checks {
     /// Checks a member after a start. `logged` holds the entries above its checkpoint.
     pub(crate) fn started(&mut self, member: usize, node: &Node, checkpoint: u64, logged: &[WalEntry]) {
         let entries: Vec<(u64, u64)> = logged.iter().map(|entry| (entry.index, entry.term)).collect();
-        if self.corrupted[member] {
+        if self.excuses_damage(member) {
             self.mirrors[member] = Mirror::default();
         }
         if let Err(what) = self.mirrors[member].reopen(&entries, checkpoint) {
@@ -340,7 +369,7 @@ impl Checks {
         };
         let (term, durable) = self.mirrors[member].durable_vote;
         let known = term > message.term || (term, durable) == (message.term, vote);
-        if !known && !self.corrupted[member] {
+        if !known && !self.excuses_damage(member) {
             self.violated(format!(
                 "member {member} votes for {vote:x} in term {}, but its durable vote is for {durable:x} in term {term}",
                 message.term
@@ -350,7 +379,7 @@ impl Checks {
 
     /// Checks that a member starts a checkpoint only of entries that are durable in its own log.
     pub(crate) fn checkpoints(&mut self, member: usize, index: u64, term: u64) {
-        if !self.mirrors[member].covers(index, term) && !self.corrupted[member] {
+        if !self.mirrors[member].covers(index, term) && !self.excuses_damage(member) {
             let durable = self.durable_index(member);
             self.violated(format!(
                 "member {member} starts a checkpoint at entry {index} of term {term}, which is not in its durable log \
@@ -380,7 +409,7 @@ impl Checks {
                 ));
             }
             let before = *self.lineage(member).leaders.entry(published.term).or_insert(member);
-            if before != member {
+            if before != member && !self.lineage(member).may_fork {
                 self.violated(format!("term {} has two leaders: members {before} and {member}", published.term));
             }
         }
@@ -391,10 +420,10 @@ impl Checks {
         self.applied[member] = published.applied_index;
         self.voters[member] = node.state().conf_state().voters;
         self.state(member, node);
-        if let Some(other) = published.disagreeing.first().filter(|_| !self.lineage(member).diverged) {
+        if let Some(other) = published.disagreeing.first().filter(|_| !self.excuses_divergence(member)) {
             self.violated(format!("member {member} reports that {other:x} disagrees about the membership"));
         }
-        if published.fenced && self.forbids_repairs && !self.lineage(member).diverged {
+        if published.fenced && self.forbids_repairs && !self.excuses_divergence(member) {
             self.violated(format!("member {member} fenced itself for a repair without cause"));
         }
     }
@@ -404,6 +433,7 @@ impl Checks {
         self.entries_compared += 1;
         if let Some(before) = self.lineage(member).entries.insert(entry.index, this)
             && before != this
+            && !self.lineage(member).may_fork
         {
             self.violated(format!(
                 "members applied different entries at index {}: one of term {}, and on member {member} one of term {}",
@@ -420,7 +450,7 @@ impl Checks {
     pub(crate) fn stepped(&mut self, member: usize, node: &Node) {
         let through = node.hard_state().commit;
         let committed = self.committed(member);
-        if through <= committed {
+        if through <= committed || self.lineage(member).may_fork {
             return;
         }
         let now = node.state().conf_state().voters;
@@ -432,7 +462,7 @@ impl Checks {
                 // A cluster on another network may have the same IDs.
                 let machines = (0..self.ids.len()).filter(|at| self.ids[*at] == **voter);
                 let position = machines.min_by_key(|at| self.lineage_of[*at] != self.lineage_of[member]);
-                position.is_some_and(|at| self.corrupted[at] || self.mirrors[at].may_hold(index, term))
+                position.is_some_and(|at| self.mirrors[at].may_hold(index, term) || self.excuses_damage(at))
                     || departed.get(voter).is_some_and(|mirror| mirror.may_hold(index, term))
             };
             let held = |voters: &[u64]| (voters.iter().filter(holds).count(), voters.len());
@@ -452,7 +482,10 @@ impl Checks {
     /// Checks that members with the same applied index and finished compaction have the same state. Exempts a corrupted
     /// member that has fenced itself.
     pub(crate) fn state(&mut self, member: usize, node: &Node) {
-        if self.lineage(member).diverged || self.corrupted[member] && node.published().fenced {
+        if self.lineage(member).may_fork
+            || self.excuses_divergence(member)
+            || node.published().fenced && self.excuses_damage(member)
+        {
             return;
         }
         let state = node.state();

@@ -180,6 +180,8 @@ pub(crate) struct Core {
     overdue: u64,
     pub(crate) options: Options,
     pub(crate) rng: SimRng,
+    /// Set if the run has mixed features.
+    pub(crate) mixing: Option<SimRng>,
     pub(crate) trace: Trace,
     pub(crate) network: Network,
     pub(crate) connections: Connections,
@@ -229,6 +231,7 @@ impl Core {
             checks: Checks::new(&ids),
             options,
             rng,
+            mixing: None,
             trace,
             ids,
             sites: vec![0; machines],

@@ -40,6 +40,8 @@ pub struct Total {
     pub faults: BTreeMap<&'static str, u64>,
     pub backup: BTreeMap<&'static str, u64>,
     pub compression: BTreeMap<&'static str, u64>,
+    /// The number of runs that needed each allowance.
+    pub allowances: BTreeMap<&'static str, u64>,
     /// Faults that began while another was active.
     pub overlaps: u64,
     /// Comparisons of states and of log entries.
@@ -69,6 +71,9 @@ impl Total {
         }
         for (kind, count) in &report.compression {
             *self.compression.entry(kind).or_default() += count;
+        }
+        for (kind, count) in &report.allowances {
+            *self.allowances.entry(kind).or_default() += count;
         }
         self.overlaps += report.overlaps;
         self.compared += report.entries + report.hashes;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cetera_check::history::History;
 use cetera_check::{Limits, Summary};
 
+use crate::allowances::Allowance;
 use crate::host::Role;
 use crate::world::World;
 use crate::world::nemesis::PPM_MAX;
@@ -31,7 +32,7 @@ impl World {
 
     /// Whether a corrupted member has fenced itself and is waiting for a repair.
     pub(crate) fn waits_for_state(&self, member: usize) -> bool {
-        self.core.checks.corrupted[member] && self.hosts[member].node().is_some_and(|node| node.published().fenced)
+        self.hosts[member].node().is_some_and(|node| node.published().fenced) && self.core.checks.excuses_damage(member)
     }
 
     /// Checks that all members hold the same keys, leases and membership.
@@ -47,7 +48,7 @@ impl World {
             let hash = match node.published().view.hash_kv(0) {
                 Ok(hash) => hash,
                 // The read detected the corruption.
-                Err(_) if self.core.checks.corrupted[host.index] => continue,
+                Err(_) if self.core.checks.excuses_damage(host.index) => continue,
                 Err(error) => {
                     self.core.checks.violated(format!("member {}: its store cannot be hashed: {error}", host.index));
                     continue;
@@ -67,11 +68,15 @@ impl World {
 
     /// Runs the history checkers on what the clients observed.
     pub(crate) fn check_history(&mut self, history: &History) -> Summary {
+        let (clock_drift_ppm, jumped_us) = match self.core.checks.allowances.grant(Allowance::EarlyExpiry) {
+            true => (PPM_MAX, self.core.jumped_us.iter().max().copied().unwrap_or_default()),
+            false => (0, 0),
+        };
         let limits = Limits {
             lease_grace_us: LEASE_GRACE_US,
             faults_end_us: self.nemesis.ends_us,
-            clock_drift_ppm: PPM_MAX,
-            clock_slack_us: CLOCK_SLACK_US + self.core.jumped_us.iter().max().copied().unwrap_or_default(),
+            clock_drift_ppm,
+            clock_slack_us: CLOCK_SLACK_US + jumped_us,
             budget: SEARCH_BUDGET,
             resumable_headers: true,
         };

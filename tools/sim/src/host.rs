@@ -40,6 +40,7 @@ use cetera_storage::wal::WalOptions;
 
 use self::process::Process;
 pub(crate) use self::speed::{STALLED_US, Slowdown};
+use crate::allowances::{Allowance, Fault};
 use crate::auto::Auto;
 use crate::client::Conn;
 use crate::clock::Clock;
@@ -271,7 +272,8 @@ impl Host {
         }
         let vfs: Arc<dyn Vfs> = Arc::new(self.disk.clone());
         let nonce = core.rng.bits();
-        let options = core.options.vary(&mut core.rng);
+        let mut options = core.options.vary(&mut core.rng);
+        core.mixing.iter_mut().for_each(|rng| options.mix(rng));
         core.trace.say(core.now_us, &self.name(), || {
             let Options { max_learners, election_ms, backlog_bytes, .. } = &options;
             format!(
@@ -286,6 +288,7 @@ impl Host {
         if let Some(backup) = &mut core.backup {
             wanted.unarchived =
                 backup.draw_flags(self.index).then_some(Unarchived { after: 0, max_bytes: backup.log_bytes });
+            wanted.duties.backup = core.mixing.is_some() && wanted.unarchived.is_some();
             core.trace.say(core.now_us, &self.name(), || format!("BACKUP flags: {:?}", backup.flags[self.index]));
         }
         wanted.patience = Patience::usual(options.election_ms, 1, wanted.unarchived.is_some());
@@ -317,6 +320,7 @@ impl Host {
             Err(error) => return self.start_failed(&error.to_string(), core),
         };
         self.force_new_cluster = false;
+        self.space.has_directory = true;
         core.compression.iter_mut().for_each(|starts| starts.add(&opened.node.published()));
         core.checks.started(self.index, &opened.node, checkpoint, &logged);
         core.record(self.index, &opened.node, &opened.node.published());
@@ -331,12 +335,22 @@ impl Host {
         self.start_shell(core);
     }
 
+    fn excuses_failure(&self, core: &Core) -> bool {
+        self.may_fail && core.checks.allowances.grant(Allowance::FailedProcess)
+    }
+
     fn start_failed(&mut self, error: &str, core: &mut Core) {
-        if core.checks.corrupted[self.index] {
+        if core.checks.excuses_damage(self.index) {
             self.stop_reason = Some(error.to_owned());
             return;
         }
-        if !self.may_fail {
+        if self.space.was_filled
+            && !self.space.has_directory
+            && core.checks.allowances.grant(Allowance::DelayedCreation)
+        {
+            return self.start_later(core);
+        }
+        if !self.excuses_failure(core) {
             core.checks.violated(format!("member {} failed to start: {error}", self.index));
             self.stop_reason = Some(error.to_owned());
             return;
@@ -368,6 +382,7 @@ impl Host {
         }
         let backlog = std::mem::take(&mut self.backlog);
         let Some(process) = self.process.take() else { return };
+        core.checks.allowances.injected(Fault::Crash);
         // The OS has accepted transfers that a paused process never saw.
         let unseen = backlog.iter().filter_map(|event| match event {
             SimEvent::Frame { transfer, .. } => Some(*transfer),
@@ -415,15 +430,19 @@ impl Host {
         self.crash_next_start = None;
         self.disk = MemoryVfs::new();
         self.wiped = false;
+        self.space.has_directory = false;
     }
 
     /// Handles a fatal error of the process.
     fn fatal(&mut self, why: &str, core: &mut Core) {
         core.trace.say(core.now_us, &self.name(), || format!("FATAL {why}"));
         self.kill(core);
-        if core.checks.corrupted[self.index] || self.may_stop_with.is_some_and(|text| why.contains(text)) {
+        let is_expected = self.may_stop_with.is_some_and(|text| why.contains(text));
+        if core.checks.excuses_damage(self.index)
+            || is_expected && core.checks.allowances.grant(Allowance::RevertedExit)
+        {
             self.stop_reason = Some(why.to_owned());
-        } else if self.may_fail {
+        } else if self.excuses_failure(core) {
             self.start_later(core);
         } else {
             core.checks.violated(format!("member {} stopped: {why}", self.index));

@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 pub mod actors;
+mod allowances;
 mod auto;
 mod backup;
 mod checks;

@@ -26,7 +26,7 @@ const INCIDENTAL_BYTES: u64 = 4;
 
 /// Returns the next entry to propose. During the faults, limits are near the usage. Afterward, they must not block the
 /// clients' last writes, but remain for the final restarts and restores.
-pub(crate) fn next_entry(published: &Published, id: u64, is_tight: bool, rng: &mut SimRng) -> Option<Bytes> {
+fn next_change(published: &Published, id: u64, is_tight: bool, rng: &mut SimRng) -> Option<Bytes> {
     let mut request = InternalRaftRequest { header: Some(system_header(id)), ..Default::default() };
     if published.migrating {
         return None;
@@ -55,9 +55,28 @@ pub(crate) fn next_entry(published: &Published, id: u64, is_tight: bool, rng: &m
         let tight = published.usage_limits.iter().find(|limit| (limit.keys, limit.bytes) != (LOOSE, LOOSE))?;
         Limit { keys: LOOSE, bytes: LOOSE, ..tight.clone() }
     };
+    Some(with_limit(&request, &change))
+}
+
+/// Returns the next entry toward one limit that refuses nothing, but that every write, restart and restore handles.
+fn next_loose(published: &Published, id: u64) -> Option<Bytes> {
+    let mut request = InternalRaftRequest { header: Some(system_header(id)), ..Default::default() };
+    if published.migrating || !published.usage_limits.is_empty() {
+        return None;
+    }
+    if published.feature_level < LIMITS_FEATURE_LEVEL {
+        request.feature_level_set = Some(FeatureLevelSetRequest { level: LIMITS_FEATURE_LEVEL });
+        return Some(request.encode_to_vec().into());
+    }
+    let (key, _) = published.view.live(b"\0", b"\0").next()?;
+    let prefix = Bytes::copy_from_slice(&key.to_vec()[..1]);
+    Some(with_limit(&request, &Limit { prefix, keys: LOOSE, bytes: LOOSE, ..Limit::default() }))
+}
+
+fn with_limit(request: &InternalRaftRequest, change: &Limit) -> Bytes {
     let mut entry = request.encode_to_vec();
-    prost::encoding::message::encode(raft_request::LIMIT_SET, &change, &mut entry);
-    Some(entry.into())
+    prost::encoding::message::encode(raft_request::LIMIT_SET, change, &mut entry);
+    entry.into()
 }
 
 /// Returns the keys and bytes under a prefix, by visiting each key.
@@ -79,16 +98,28 @@ pub(crate) fn usage(view: &View, limits: &UsageLimits) -> Result<Vec<(u64, u64)>
 /// The limits, and the usage of each.
 type Seen = (Arc<UsageLimits>, Vec<(u64, u64)>);
 
-/// What each member last published.
-#[derive(Debug, Default)]
-pub(crate) struct Ledger(BTreeMap<usize, Seen>);
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    /// What each member last published.
+    seen: BTreeMap<usize, Seen>,
+    /// Whether limits may refuse writes. A script needs its writes to succeed.
+    may_refuse: bool,
+}
 
 impl Ledger {
+    pub(crate) fn new(may_refuse: bool) -> Self {
+        Self { seen: BTreeMap::new(), may_refuse }
+    }
+
+    pub(crate) fn next_entry(&self, published: &Published, id: u64, is_tight: bool, rng: &mut SimRng) -> Option<Bytes> {
+        if self.may_refuse { next_change(published, id, is_tight, rng) } else { next_loose(published, id) }
+    }
+
     /// Also checks that no prefix has grown past a limit that has not changed.
     pub(crate) fn check(&mut self, member: usize, published: &Published) -> Result<(), String> {
         let limits = &published.usage_limits;
         let now = usage(&published.view, limits)?;
-        let earlier = self.0.insert(member, (Arc::clone(limits), now.clone()));
+        let earlier = self.seen.insert(member, (Arc::clone(limits), now.clone()));
         let Some((_, before)) = earlier.filter(|(earlier, _)| Arc::ptr_eq(earlier, limits)) else { return Ok(()) };
         for (limit, (before, now)) in limits.iter().zip(before.into_iter().zip(now)) {
             let exceeds = |limit: i64, before: u64, now: u64| limit > 0 && now > before.max(limit as u64);

@@ -47,6 +47,14 @@ pub struct Plan {
     pub limits: bool,
     /// Whether every start of a member draws `--compression`, and values are compressible.
     pub compression: bool,
+    /// Whether the operator also adds a read replica, if it changes the membership.
+    pub replicas: bool,
+    /// Whether every start of a member draws a `--leader-priority`, also in a scripted run.
+    pub priorities: bool,
+    /// Whether the retained log follows the size of the store and the recent writes, as it does in a large cluster.
+    pub scaled_retention: bool,
+    /// Whether the plan comes from [`Plan::mixed`]. Members then differ in more of their flags.
+    pub is_mixed: bool,
 }
 
 /// In each group of this many consecutive seeds, one has users, one has a quota and one has only disk faults.
@@ -78,7 +86,35 @@ impl Plan {
             backup: false,
             limits: false,
             compression: false,
+            replicas: false,
+            priorities: false,
+            scaled_retention: seed % 4 == 3,
+            is_mixed: false,
         }
+    }
+
+    /// Adds the features that the seed draws, each independently of the others.
+    pub fn mixed(self) -> Self {
+        let mut rng = SimRng::new(self.seed, Stream::Features);
+        let [compression, limits, backup, users, replicas, priorities, scaled_retention] =
+            [250, 300, 250, 150, 500, 300, 300].map(|per_mille| rng.chance(per_mille));
+        Self {
+            compression: self.compression || compression,
+            limits: self.limits || limits,
+            backup: self.backup || backup,
+            users: self.users || users && !self.is_scripted(),
+            replicas,
+            // A wide-area run assigns the priorities that it checks.
+            priorities: priorities && !self.networks,
+            scaled_retention,
+            is_mixed: true,
+            ..self
+        }
+    }
+
+    /// Whether a script drives the run, instead of random clients and faults.
+    pub(crate) fn is_scripted(&self) -> bool {
+        self.runbook || self.networks || self.volumes
     }
 
     /// The runbook of a seed. The seed also selects the size of the first cluster.
@@ -105,10 +141,9 @@ impl Plan {
         Self { volumes: true, compression, users: false, quota: false, disks: false, ..Self::new(seed, members) }
     }
 
-    /// Whether writes, leadership and leases are checked during the faults. Logins, quotas and limits cause
-    /// their own outages.
+    /// Whether writes, leadership and leases are checked during the faults. Logins and quotas cause their own outages.
     pub fn checks_progress(&self) -> bool {
-        self.disks && !self.users && !self.quota && !self.limits
+        self.disks && !self.users && !self.quota
     }
 }
 
@@ -288,15 +323,14 @@ impl Options {
         ]);
         let options = Self {
             members: plan.members,
-            machines: plan.members + if moves { spare } else { 0 },
+            machines: plan.members + if moves { spare + usize::from(plan.replicas) } else { 0 },
             tick_ms,
             election_ms: tick_ms * rng.pick(&[5, 10, 10, 10, 20]),
             pre_vote: rng.chance(900),
             wal_segment_bytes: rng.pick(&[8 << 10, 16 << 10, 64 << 10, 256 << 10]),
             wal_max_bytes,
             laggard_log_bytes,
-            // The archive's checks assume a fixed limit.
-            retention_minimums: match plan.seed % 4 == 3 && !plan.backup {
+            retention_minimums: match plan.scaled_retention {
                 true => Minimums { silent_bytes: 4 << 10, following_bytes: 32 << 10, recent_ms: 2_000 },
                 false => Minimums::default(),
             },
@@ -373,6 +407,19 @@ impl Options {
         }
     }
 
+    /// Draws the further flags in which the members of a run with mixed features differ.
+    pub(crate) fn mix(&mut self, rng: &mut SimRng) {
+        if self.mixed_flags {
+            self.token_ttl_ms = self.token_ttl_ms.map(|ms| ms * rng.pick(&[1, 1, 4]));
+            self.hub.notify_ms /= rng.pick(&[1, 1, 2]);
+        }
+    }
+
+    /// Whether members retain only kilobytes of log for each other.
+    pub(crate) fn has_scarce_log(&self) -> bool {
+        self.laggard_log_bytes.is_some() || self.retention_minimums != Minimums::default()
+    }
+
     /// Returns a generated member ID as this run uses it.
     pub(crate) fn member_id(&self, generated: u64) -> u64 {
         if self.similar_ids { generated | 0xffff } else { generated }
@@ -418,6 +465,8 @@ pub struct Report {
     pub backup: BTreeMap<&'static str, u64>,
     /// The starts of members, by what they compressed.
     pub compression: BTreeMap<&'static str, u64>,
+    /// The allowances that the checks made, each counted once.
+    pub allowances: BTreeMap<&'static str, u64>,
     /// Faults that began while another was active.
     pub overlaps: u64,
     pub starts: u64,

@@ -9,6 +9,7 @@ use cetera_proto::mvccpb::{Event, KeyValue, event::EventType};
 use cetera_state::StateExport;
 use prost::Message as _;
 
+use crate::allowances::Allowance;
 use crate::backup::truth::Fingerprint;
 use crate::backup::{Backup, Restorer};
 use crate::world::World;
@@ -50,7 +51,8 @@ impl World {
         let restorer = Restorer::new(&backup.store).map_err(|error| error.to_string())?;
         let archive = &restorer.archive;
         let (catalog, earlier) = archive.catalogs.split_last().ok_or("the archive has no timeline")?;
-        if !earlier.iter().all(needs_log_for_proof) {
+        let allowances = &self.core.checks.allowances;
+        if !earlier.iter().all(|it| needs_log_for_proof(it) && allowances.grant(Allowance::ExtraTimeline)) {
             return Err(format!("one history has {} timelines", archive.catalogs.len()));
         }
         let windows = catalog.windows();
@@ -69,8 +71,13 @@ impl World {
         let watched = watched(&self.core.connections.history);
         for target in choose_targets(backup, catalog) {
             let state = match restored(target) {
-                // Skewed clocks and restarts can make a time ambiguous.
-                Err(error) if matches!(target, Target::Time(_)) && error.contains("is ambiguous") => continue,
+                Err(error)
+                    if matches!(target, Target::Time(_))
+                        && error.contains("is ambiguous")
+                        && allowances.grant(Allowance::AmbiguousTime) =>
+                {
+                    continue;
+                }
                 state => state?,
             };
             backup.check_restored(catalog.number, target, &Fingerprint::of(&state))?;

@@ -21,6 +21,10 @@ pub enum Stream {
     Networks = 7,
     /// The sizes, writes and incidents of a run with finite volumes.
     Volumes = 8,
+    /// The features that a seed mixes in.
+    Features = 9,
+    /// The choices that only runs with mixed features make.
+    Mixing = 10,
     /// Each client's stream is this number plus its index.
     Clients = 1_000,
 }

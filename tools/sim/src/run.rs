@@ -17,10 +17,11 @@ use cetera_node::limits;
 use cetera_node::standing::Patience;
 
 use crate::actors::PAUSE_US_MAX;
+use crate::allowances::Allowance;
 use crate::client::Client;
 use crate::core::SimEvent;
 use crate::corruption;
-use crate::plan::{FaultKind, Plan, Report};
+use crate::plan::{Plan, Report};
 use crate::probe::Probe;
 use crate::progress::Progress;
 use crate::rng::{SimRng, Stream};
@@ -44,10 +45,10 @@ const SNAPSHOT_JOBS: u64 = 3;
 const FOLLOW_UP_JOBS: u64 = 16;
 /// Events in flight reach their watchers within this time.
 const DRAIN_US: u64 = 1_500_000;
-/// The time that watchers may take to catch up.
-const CATCH_UP_US: u64 = 10 * SETTLE_US;
 /// The archive advances within this time after its store heals, including the archiver's backoff.
 pub(crate) const ARCHIVE_US: u64 = 120_000_000;
+/// A starting member needs at most this many responses to read the archive.
+const RENEWALS_MAX: u64 = 9;
 /// A run that exceeds this duration has failed.
 const RUN_US_MAX: u64 = 1_200_000_000;
 
@@ -189,27 +190,18 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
         world.core.checks.violated("liveness: a membership change does not complete".to_owned());
         return None;
     }
-    let living = world.voters();
+    let living = [world.voters(), world.replicas()].concat();
     let ids = world.core.ids.clone();
     let probes: Vec<(usize, usize)> =
         living.iter().map(|member| (*member, world.join(Box::new(Probe::new(*member))))).collect();
     let election_us = world.core.options.election_ms * 1_000;
-    // A candidate waits longer for votes until it learns that the voters' disks have recovered.
-    let was_slow =
-        [FaultKind::SlowDisk, FaultKind::StalledDisk].iter().any(|kind| world.nemesis.counts.contains_key(kind.name()));
-    let elections = RECOVERY_ELECTIONS + if was_slow { limits::VOTE_ELECTIONS_MAX } else { 0 };
-    // With a few kilobytes of retention, the log can outrun a snapshot while it is installed, which takes another.
-    let options = &world.core.options;
-    let snapshots =
-        if options.laggard_log_bytes.is_some() || options.retention_minimums != Default::default() { 3 } else { 1 };
-    let bound_us = elections * election_us + RECOVERY_US + snapshots * jobs_us(world, SNAPSHOT_JOBS);
-    // A NOSPACE alarm clears only after the compactor has freed space, and a second alarm may follow.
-    let bound_us =
-        bound_us + if plan.quota { 2 * (PAUSE_US_MAX + 2 * limits::NOSPACE_CLEAR_DELAY_MS * 1_000) } else { 0 };
-    // A starting member does not vote until it has read the archive, which takes many requests.
-    let bound_us = bound_us + world.core.backup.as_ref().map_or(0, |backup| backup.reading_us());
-    // If the store has failed since the members were restarted, they may wait for it until their timeout.
-    let timeout_us = Patience::usual(options.election_ms, 1, true).archive_ms.unwrap_or(0) * 1_000;
+    let snapshot_us = jobs_us(world, SNAPSHOT_JOBS);
+    let mut deadline = Deadline::after(world, RECOVERY_ELECTIONS * election_us + RECOVERY_US + snapshot_us)
+        .or(Allowance::SlowVotes, limits::VOTE_ELECTIONS_MAX * election_us)
+        .or(Allowance::RepeatedSnapshots, 2 * snapshot_us)
+        .or(Allowance::LastingAlarm, 2 * (PAUSE_US_MAX + 2 * limits::NOSPACE_CLEAR_DELAY_MS * 1_000))
+        .or(Allowance::ArchiveReading, world.core.backup.as_ref().map_or(0, |backup| backup.reading_us()));
+    let timeout_us = Patience::usual(world.core.options.election_ms, 1, true).archive_ms.unwrap_or(0) * 1_000;
     let store_has_failed = |world: &World| world.core.backup.as_ref().is_some_and(|it| it.faulty_until_us > healed_us);
     // Exempt members that found corruption at startup, that await a repair (which peers provide only when it delays
     // nothing else), or that were being removed.
@@ -220,7 +212,13 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
             || !world.is_member(ids[member])
     };
     let all_serve = |world: &mut World| probes.iter().all(|probe| serves(world, *probe));
-    let served = until(world, bound_us, all_serve) || store_has_failed(world) && until(world, timeout_us, all_serve);
+    let renewals = |world: &World| world.core.backup.as_ref().map_or(0, |backup| backup.renewals);
+    let renewals_before = renewals(world);
+    let (mut served, mut timeouts) = (deadline.wait(world, all_serve), 0);
+    while !served && store_has_failed(world) && timeouts <= (renewals(world) - renewals_before).min(RENEWALS_MAX) {
+        served = Deadline::after(world, 0).or(Allowance::ArchiveTimeout, timeout_us).wait(world, all_serve);
+        timeouts += 1;
+    }
     report.recovered_us = world.core.now_us - healed_us;
     // Leases do not expire while there is no leader.
     world.nemesis.ends_us = world.core.now_us;
@@ -233,7 +231,7 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
             .collect();
         world.core.checks.violated(format!(
             "liveness: {} s after the last fault (election timeout {} ms) no write and linearizable read through {}",
-            bound_us as f64 / 1e6,
+            report.recovered_us as f64 / 1e6,
             world.core.options.election_ms,
             late.join(", ")
         ));
@@ -266,7 +264,10 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
     let drained = settle(world, at_most_us);
     if drained.is_none() {
         let applied: Vec<String> = world.hosts.iter().map(|host| format!("{:?}", host.applied())).collect();
-        world.core.checks.violated(format!("liveness: the members do not settle; applied: {}", applied.join(", ")));
+        world
+            .core
+            .checks
+            .violated(format!("liveness: the members or watchers do not settle; applied: {}", applied.join(", ")));
         return None;
     }
     world.compare_stores();
@@ -276,47 +277,50 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
 /// Runs until the members have settled and watchers have received every event, and returns the revision, or `None` on
 /// timeout. It loops because a lease may expire while events are in flight.
 fn settle(world: &mut World, at_most_us: u64) -> Option<i64> {
-    let mut ends_us = world.core.now_us + at_most_us;
+    let mut deadline = Deadline::after(world, at_most_us).or(Allowance::UncachedWatchers, SETTLE_US);
     let mut drained = None;
-    while until(world, ends_us.saturating_sub(world.core.now_us), World::is_settled)
-        || outlasts_watchers(world, ends_us)
-    {
+    while deadline.wait(world, World::is_settled) {
         let revision =
             world.hosts.iter().filter_map(|host| host.node()).map(|node| node.published().view.revision()).max();
         if revision.is_some() && drained == revision {
             return drained;
         }
         drained = revision;
-        // With a small send budget, watchers that resume far behind need many round trips, or many loads if the
-        // disk never reports a page as cached.
-        let began_us = world.core.now_us;
-        let is_busy = |world: &World| world.hosts.iter().any(|host| host.is_sending() || host.jobs_waiting() > 0);
-        if until(world, catch_up_us(world), |world| !is_busy(world)) {
-            ends_us += world.core.now_us - began_us;
+        if !deadline.wait(world, |world| world.hosts.iter().all(|host| !host.is_sending() && host.jobs_waiting() == 0))
+        {
+            break;
         }
         until(world, DRAIN_US, |_| false);
     }
     None
 }
 
-/// Runs with compression have much longer values, so their watchers have more to read.
-fn catch_up_us(world: &World) -> u64 {
-    CATCH_UP_US * if world.core.compression.is_some() { 3 } else { 1 }
+/// A time limit that only allowances extend.
+struct Deadline {
+    ends_us: u64,
+    /// The unused allowances, and the time that each adds.
+    extensions: Vec<(Allowance, u64)>,
 }
 
-/// Keeps waiting after `ends_us` while watchers receive events, because their loads can leave a member no idle moment.
-/// Returns whether the members have settled.
-fn outlasts_watchers(world: &mut World, ends_us: u64) -> bool {
-    let is_receiving = |world: &World| {
-        let mut messages = world.core.connections.history.watchers.iter().flat_map(|watcher| &watcher.messages);
-        messages.any(|it| matches!(it.payload, WatchPayload::Events { .. }) && it.at_us + DRAIN_US > world.core.now_us)
-    };
-    while world.core.now_us < ends_us + catch_up_us(world) && is_receiving(world) {
-        if until(world, DRAIN_US, World::is_settled) {
-            return true;
-        }
+impl Deadline {
+    fn after(world: &World, us: u64) -> Self {
+        Self { ends_us: world.core.now_us + us, extensions: Vec::new() }
     }
-    false
+
+    fn or(mut self, allowance: Allowance, us: u64) -> Self {
+        self.extensions.push((allowance, us));
+        self
+    }
+
+    /// Runs until `done` returns true. Returns false on timeout.
+    fn wait(&mut self, world: &mut World, mut done: impl FnMut(&mut World) -> bool) -> bool {
+        while !until(world, self.ends_us.saturating_sub(world.core.now_us), &mut done) {
+            let granted = self.extensions.iter().position(|(it, _)| world.core.checks.allowances.grant(*it));
+            let Some(at) = granted else { return false };
+            self.ends_us += self.extensions.remove(at).1;
+        }
+        true
+    }
 }
 
 /// Returns an upper bound on the duration of the queued jobs and `more` that follow them.
@@ -369,8 +373,8 @@ fn restart(world: &mut World) {
     world.compare_stores();
 }
 
-/// Checks that the retained log is within its limit even if the store is still down. Then heals the store, and checks
-/// that the members release their logs.
+/// Checks that the retained log is within its limit even if the store is still down. Then heals the store, gives
+/// every member a backup, and checks that the members release their logs.
 fn heal_backup(world: &mut World) -> Result<(), String> {
     // A snapshot that is kept for reuse also holds the log, until it expires.
     let shrinks = |world: &mut World, retained| {
@@ -380,20 +384,28 @@ fn heal_backup(world: &mut World) -> Result<(), String> {
     let log_bytes = world.backup().log_bytes;
     shrinks(world, log_bytes)?;
     world.backup().set_healed(true);
+    for machine in 0..world.hosts.len() {
+        if world.backup().is_misconfigured(machine) {
+            world.hosts[machine].kill(&mut world.core);
+            world.hosts[machine].start(&mut world.core);
+        }
+    }
     catch_up(world)?;
     shrinks(world, 0).map_err(|what| format!("after the archive caught up, {what}"))
 }
 
 fn catch_up(world: &mut World) -> Result<(), String> {
     let mut reached = None;
-    // With tiny chunks, a long outage leaves more uploads than fit in the timeout.
     while !until(world, ARCHIVE_US, World::is_archived) {
         // A base can be ahead of the log, whose progress then shows only in the head.
         let end = world
             .backup()
             .last_catalog()
             .map(|it| (it.windows().last().map(|window| window.to.index), it.head.map(|head| head.mark.index)));
-        if end <= reached || world.core.now_us > RUN_US_MAX {
+        if end <= reached
+            || world.core.now_us > RUN_US_MAX
+            || !world.core.checks.allowances.grant(Allowance::UploadBacklog)
+        {
             return Err(format!("the archive does not catch up; its last window and its head end at entries {end:?}"));
         }
         reached = end;
@@ -432,6 +444,7 @@ pub(crate) fn finish(world: World, report: &mut Report) {
     }
     report.backup = core.backup.map(|backup| backup.counts).unwrap_or_default();
     report.compression = core.compression.map(|starts| starts.counts()).unwrap_or_default();
+    report.allowances = core.checks.allowances.counts();
     report.overlaps = nemesis.overlaps;
     report.starts = core.starts;
     report.refused_starts = hosts.iter().filter(|host| host.stop_reason.is_some()).count() as u64;

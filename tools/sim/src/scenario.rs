@@ -14,6 +14,7 @@ use cetera_check::history::{Outcome, Request, Response, WatchMessage};
 use cetera_proto::etcdserverpb as pb;
 use cetera_services::hub::HubOptions;
 
+use crate::allowances::Allowances;
 use crate::client::{CallId, Client, ClientEvent, Conn, WatchKey};
 pub use crate::client::{grant, keep_alive, put};
 use crate::core::SimEvent;
@@ -134,6 +135,10 @@ impl Script {
             calls: 0,
             watches: 0,
         }
+    }
+
+    pub(crate) fn allowances(&self) -> &Allowances {
+        &self.world.core.checks.allowances
     }
 
     /// Records the violation `what` unless `holds` is true.

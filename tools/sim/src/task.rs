@@ -1,6 +1,7 @@
 //! The operator's tasks and their outcomes.
 
 use cetera_node::event::{Rejection, Reply};
+use cetera_rng::member_id::is_replica_id;
 
 /// The operator's first ticket slot. Lower slots are for the archiver and for publishing member attributes.
 pub(crate) const OPERATOR_SLOTS: u64 = 1 << 40;
@@ -29,6 +30,7 @@ pub(crate) enum Task {
 impl Task {
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Self::Add { id, .. } if is_replica_id(id) => "add-replica",
             Self::Add { learner: true, .. } => "add-learner",
             Self::Add { .. } => "add-member",
             Self::Promote(_) => "promote",

@@ -15,6 +15,7 @@ use cetera_node::conditions::Conditions;
 use cetera_rng::member_id::replica_id;
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 
+use crate::allowances::Fault;
 use crate::host::DATA_DIR;
 use crate::plan::{Options, Plan, Report};
 use crate::rng::{SimRng, Stream};
@@ -113,7 +114,7 @@ impl Volumes {
         for _ in 0..self.rng.pick(&[1, 1, 2]) {
             let (name, incident) = self.rng.pick(&incidents::MENU);
             self.note(name, self.file_system);
-            self.is_sudden = self.file_system == FileSystem::HiddenQuota;
+            self.set_sudden(self.file_system == FileSystem::HiddenQuota);
             incident(self).map_err(|ScriptError(what)| ScriptError(format!("{name}: {what}")))?;
             (0..self.machines).for_each(|machine| self.resize(machine, LARGE_BYTES));
             // The history checkers find lost and refused writes in this response.
@@ -126,12 +127,23 @@ impl Volumes {
         self.script.world.note("VOLUME", name, detail);
     }
 
+    fn set_sudden(&mut self, is_sudden: bool) {
+        self.is_sudden = is_sudden;
+        if is_sudden {
+            self.script.allowances().injected(Fault::VanishedSpace);
+        }
+    }
+
     fn disk(&self, machine: usize) -> &MemoryVfs {
         &self.script.world.hosts[machine].disk
     }
 
     fn resize(&mut self, machine: usize, bytes: u64) {
         self.capacities[machine] = bytes;
+        if bytes < LARGE_BYTES {
+            self.script.world.hosts[machine].space.is_finite = true;
+            self.script.allowances().injected(Fault::SmallVolume);
+        }
         self.script.world.hosts[machine].space.is_contested = false;
         self.disk(machine).set_capacity(bytes);
     }

@@ -20,6 +20,7 @@ use crate::clock::Clock;
 use crate::connection::{Attempt, WatchSend};
 use crate::core::{Core, SimEvent};
 use crate::host::{Host, Role, initial_members};
+use crate::limits::Ledger;
 use crate::packet::{Packet, ServerPacket};
 use crate::plan::{Options, Plan};
 use crate::rng::{SimRng, Stream};
@@ -62,10 +63,13 @@ impl World {
         let operator = Operator::new(plan, &options);
         let mut core = Core::new(options, ids, rng, Trace::new(plan.trace));
         core.connections.history.first_revision = 1;
-        core.limits = plan.limits.then(Default::default);
+        core.mixing = plan.is_mixed.then(|| SimRng::new(plan.seed, Stream::Mixing));
+        core.options.mixed_priorities |= plan.priorities;
+        core.trace.say(0, "PLAN", || format!("{plan:?}"));
+        core.limits = plan.limits.then(|| Ledger::new(!plan.is_scripted()));
         core.compression = plan.compression.then(Default::default);
         if plan.backup {
-            core.backup = Some(Backup::new(plan, core.ids.len()));
+            core.backup = Some(Backup::new(plan, core.ids.len(), core.checks.allowances.clone()));
             core.after(0, SimEvent::StoreChanges);
         }
         let mut hosts = Vec::new();

@@ -1,5 +1,7 @@
 //! Runs a fixed set of seeds, and checks that runs are deterministic.
 
+use std::collections::BTreeSet;
+
 use cetera_sim::{FaultKind, Plan, run};
 
 /// Seeds per cluster size.
@@ -47,6 +49,20 @@ fn runs_are_deterministic() {
     hashes.sort_unstable();
     hashes.dedup();
     assert_eq!(hashes.len(), 4, "different seeds must give different runs");
+}
+
+#[test]
+fn a_healthy_run_needs_no_allowance() {
+    let report = run(&Plan { without: FaultKind::ALL.to_vec(), limits: true, ..Plan::new(7, 3) });
+    assert!(report.is_clean() && report.allowances.is_empty(), "{report:?}");
+}
+
+#[test]
+fn seeds_draw_every_combination_of_features() {
+    let plans = (0..20_000).map(|seed| Plan::new(seed, 3).mixed());
+    let features = plans
+        .map(|it| [it.compression, it.limits, it.backup, it.users, it.replicas, it.priorities, it.scaled_retention]);
+    assert_eq!(features.collect::<BTreeSet<_>>().len(), 1 << 7);
 }
 
 #[test]

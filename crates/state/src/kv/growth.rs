@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_mvcc::{KeyValueRef, prefix_end};
 use cetera_proto::ceterapb::Limit;
 use cetera_proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
@@ -99,7 +100,9 @@ impl<'a> Writes<'a> {
                 }
             }
             let used = w.txn.totals(prefix, prefix_end.as_deref());
-            let exceeds = |limit: i64, used: u64, added: i64| limit > 0 && used as i64 + added > limit;
+            let exceeds = |limit: i64, used: u64, added: i64| {
+                limit > 0 && used as i64 + if is_injected(Bug::LimitIgnoresGrowth) { 0 } else { added } > limit
+            };
             let is_keys = growth.keys > 0 && exceeds(limit.keys, used.keys, growth.keys);
             let is_full = exceeds(limit.bytes, used.bytes, growth.bytes);
             if is_keys || is_full && growth.bytes > growth.incidental_bytes + growth.allowed_bytes {
@@ -155,7 +158,8 @@ impl<'a> Writes<'a> {
         Ok(old.map_or(Growth { keys: 1, bytes, ..Growth::default() }, |old| {
             let in_place = KeyValueRef { mod_revision: old.modified.main, version: old.version, ..new };
             let incidental_bytes = bytes - in_place.encoded_len() as i64;
-            let old_bytes = i64::from(old.location.len);
+            let is_miscounted = is_injected(Bug::LimitCountsCompressed);
+            let old_bytes = if is_miscounted { old.location.stored_bytes() as i64 } else { old.location.len.into() };
             let allowed_bytes = (bytes - old_bytes - incidental_bytes).min(w.allowances.left(key, old_bytes)).max(0);
             Growth { keys: 0, bytes: bytes - old_bytes, incidental_bytes, allowed_bytes }
         }))

@@ -10,6 +10,8 @@
 
 use std::io;
 
+use cetera_bugs::{Bug, is_injected};
+
 use super::record::{self, Location, Parsed, RECORD_HEADER, Record};
 use crate::{crc::crc32c, revision::Revision, vfs::File};
 
@@ -111,6 +113,7 @@ impl<'a> Contents<'a> {
     ) -> Result<R, Fault> {
         let frame = match (u64::from(record.frame), u64::from(record.frame_bytes)) {
             (0, _) => Vec::new(),
+            _ if is_injected(Bug::DeltaReadWithoutFrame) => Vec::new(),
             (start, len) if start + len <= offset => self.frame(start, len)?,
             _ => return Err(Fault::Corrupt(offset)),
         };

@@ -15,6 +15,7 @@ use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 use super::Backup;
 use super::cipher::BOTH_KEYS;
 use super::truth::{Fingerprint, History, Point};
+use crate::allowances::Allowance;
 
 /// The numbers of random revisions and times in an audit.
 const REVISIONS: usize = 2;
@@ -69,8 +70,10 @@ impl Backup {
         };
         // A leader can join a timeline on an incomplete listing, and then fail to write to it.
         let has_joined_blindly = status.archiving && self.is_misinformed(number, history);
-        if !must_be_current && (has_joined_blindly || self.is_contested(number, history)) {
-            self.count("contested-claims", 1);
+        if !must_be_current
+            && (has_joined_blindly || self.is_contested(number, history))
+            && self.allowances.grant(Allowance::ContestedClaim)
+        {
             return Ok(());
         }
         let (latest, own) = (self.latest_state(number), &self.truth.histories[&history]);
@@ -92,8 +95,9 @@ impl Backup {
             let restored =
                 Restorer::new(&self.store).and_then(|it| it.restore(Some(number), Target::Revision(revision)));
             let keys = own.since(revision).next().map(|point| (point.state.revision, point.state.keys));
-            if has_expired || restored.is_ok_and(|it| Some((revision, Fingerprint::of(&it.state).keys)) == keys) {
-                self.count("outdated-claims", 1);
+            let is_true =
+                has_expired || restored.is_ok_and(|it| Some((revision, Fingerprint::of(&it.state).keys)) == keys);
+            if is_true && self.allowances.grant(Allowance::OutdatedClaim) {
                 return Ok(());
             }
         }

@@ -78,7 +78,14 @@ fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
         | Bug::HealthyWithFullDisk
         | Bug::AdviceCountsUnsynced => return vec![Plan::auto(seed)],
         Bug::RestorableAsGuest => return vec![Plan { backup: true, ..Plan::runbook(seed) }],
-        Bug::LaggingMemberRejectsRenewals => return vec![Plan::networks(seed)],
+        Bug::LaggingMemberRejectsRenewals | Bug::PriorityIgnored | Bug::ChosenLeaderYields => {
+            return vec![Plan::networks(seed)];
+        }
+        Bug::LimitIgnoresGrowth | Bug::LimitsForgotten => return vec![Plan { limits: true, ..Plan::new(seed, 1) }],
+        Bug::CompressesEarly | Bug::DeltaReadWithoutFrame => {
+            return vec![Plan { compression: true, ..Plan::runbook(seed) }];
+        }
+        Bug::LimitCountsCompressed => return vec![Plan { limits: true, compression: true, ..Plan::new(seed, 3) }],
         Bug::ReclamationIgnoresBudget
         | Bug::LeaderChecksOwnDisk
         | Bug::TombstonesNotCounted
@@ -147,9 +154,10 @@ the bugs, and each injection site calls `is_injected`. `cargo xtask plants` gene
 The search tries seeds from 0, each with the cluster sizes that suit the bug. A seed counts only if it passes without
 the bug, and the command fails if a bug is not found within the seed limit. *Runs* is the number of runs up to and
 including the one that found the bug. `./scripts/test --all` repeats the search, starting with the seed listed here.
-To reproduce a row, pass `--plant`, `--seed` and `--members` to the [simulator](simulator.md). Add `--users` for an auth
-bug, and replace `--members` with `--runbooks` for a disaster recovery bug, with `--auto` for a bug in automatic
-membership, or with `--volumes` for a disk space bug.
+To reproduce a row, pass `--plain`, `--plant`, `--seed` and `--members` to the [simulator](simulator.md). Add `--users`,
+`--limits` or `--compression` for a bug in those features. Replace `--members` with `--runbooks` for a bug in disaster
+recovery or in compression alone, with `--auto` for a bug in automatic membership, with `--networks` for a bug in leader
+placement, or with `--volumes` for a disk space bug.
 
 *Found by* names the first check that failed:
 
@@ -160,6 +168,8 @@ membership, or with `--volumes` for a disk space bug.
 - `runbook` checks the expected outcome of an operator action.
 - `auto` checks the IDs and the data of members that manage themselves.
 - `space` checks the admission of writes and the recovery when volumes fill up.
+- `network` checks the placement of the leader.
+- `limits` and `compression` check the usage of prefixes and the feature level.
 - `panic` is an assertion in the member itself.
 
 | bug | description | members | seed | runs | found by | seed limit |

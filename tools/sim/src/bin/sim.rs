@@ -16,16 +16,17 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const HELP: &str = "\
 sim [--seed N | --first A --count N] [--members 1..5]
   --runbooks         random sequences of operator actions instead of faults; the seed selects the members
-  --auto             like --runbooks, for members that manage themselves; every third seed has a backup
+  --auto             like --runbooks, for members that manage themselves
   --networks         members far apart, with priorities and read replicas, under faults of their links
-  --volumes          finite volumes that the store or other programs fill; every fourth seed has compression
-  --backup           members archive to a faulty object store, and each run restores from it; also with --runbooks
+  --volumes          finite volumes that the store or other programs fill
+  --backup           members archive to a faulty object store, and each run restores from it
   --limits           prefixes have limits that change during the faults
-  --compression      each start of a member draws --compression; also with --runbooks and --auto
+  --compression      each start of a member draws --compression
+  --plain            add no features besides the requested ones; otherwise each seed draws more
   --trace            print the trace of each run
   --twice            run every seed twice and check that the runs are identical
   --without KINDS    omit these fault kinds (comma-separated)
-  --users            enable auth in every run instead of one in eight
+  --users            enable auth in every run
   --clients N        run at most N clients
   --plant NAME       inject a bug, and succeed only if it is detected (requires --features plants)
   --shrink           remove fault kinds and clients while the seed still fails
@@ -44,6 +45,7 @@ struct Args {
     members: Option<usize>,
     trace: bool,
     twice: bool,
+    plain: bool,
     shrink: bool,
     users: bool,
     runbooks: bool,
@@ -71,6 +73,7 @@ impl Args {
                 "--help" => return Err(HELP.to_owned()),
                 "--trace" => this.trace = true,
                 "--twice" => this.twice = true,
+                "--plain" => this.plain = true,
                 "--shrink" => this.shrink = true,
                 "--runbooks" => this.runbooks = true,
                 "--auto" => (this.runbooks, this.auto) = (true, true),
@@ -89,22 +92,18 @@ impl Args {
         if this.members.is_some_and(|members| !(1..=5).contains(&members)) {
             return Err("--members must be between 1 and 5".to_owned());
         }
-        let shapes_faults =
-            !this.without.is_empty() || this.clients.is_some() || this.users || this.limits || this.shrink;
+        let shapes_faults = !this.without.is_empty() || this.clients.is_some() || this.users || this.shrink;
         if this.runbooks
             && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
         {
             return Err(
-                "--runbooks, --auto, --networks and --volumes take only --backup, --compression, --seed, --first, \
-                 --count, --trace, --twice, --plant and --threads"
+                "--runbooks, --auto, --networks and --volumes take only --backup, --compression, --limits, --plain, \
+                 --seed, --first, --count, --trace, --twice, --plant and --threads"
                     .to_owned(),
             );
         }
-        if this.networks && (this.auto || this.backup || this.compression) {
-            return Err("--networks conflicts with --auto, --backup and --compression".to_owned());
-        }
-        if this.volumes && (this.auto || this.backup || this.networks) {
-            return Err("--volumes conflicts with --auto, --backup and --networks".to_owned());
+        if [this.auto, this.networks, this.volumes].into_iter().filter(|is_set| *is_set).count() > 1 {
+            return Err("--auto, --networks and --volumes conflict with each other".to_owned());
         }
         Ok(this)
     }
@@ -144,10 +143,11 @@ impl Args {
         } else {
             Plan::new(seed, members)
         };
+        let plan = if self.plain { plan } else { plan.mixed() };
         Plan {
             users: self.users || plan.users,
             backup: self.backup || plan.backup,
-            limits: self.limits,
+            limits: self.limits || plan.limits,
             compression: self.compression || plan.compression,
             bug: self.bug,
             without: self.without.clone(),
@@ -185,7 +185,9 @@ fn seeds(args: &Args) -> Result<bool, String> {
     let total = batch(args, members, args.first, args.count, None);
     let is_default =
         args.bug.is_none() && args.without.is_empty() && args.clients.is_none() && !args.users && !args.backup;
-    if let Some(file) = args.evidence.as_deref().filter(|_| is_default && !args.compression) {
+    if let Some(file) =
+        args.evidence.as_deref().filter(|_| is_default && !args.compression && !args.limits && !args.plain)
+    {
         evidence::append(file, members, args.first, &total).map_err(|error| error.to_string())?;
     }
     if args.runbooks {
@@ -193,7 +195,11 @@ fn seeds(args: &Args) -> Result<bool, String> {
     } else {
         summary(&total, members, begun.elapsed());
     }
-    for (title, counts) in [("backup", &total.backup), ("starts by compression", &total.compression)] {
+    for (title, counts) in [
+        ("backup", &total.backup),
+        ("starts by compression", &total.compression),
+        ("runs by allowance", &total.allowances),
+    ] {
         let counts: Vec<String> = counts.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         if !counts.is_empty() {
             say(&format!("  {title}: {}", counts.join(", ")));
@@ -381,15 +387,15 @@ fn shrink_seed(args: &Args) -> Result<bool, String> {
     if !without.is_empty() {
         again.push_str(&format!(" --without {}", without.join(",")));
     }
-    if args.users {
-        again.push_str(" --users");
-    }
-    if args.backup {
-        again.push_str(" --backup");
-    }
-    if args.compression {
-        again.push_str(" --compression");
-    }
+    let Args { plain, users, backup, limits, compression, .. } = *args;
+    let flags = [
+        (plain, " --plain"),
+        (users, " --users"),
+        (backup, " --backup"),
+        (limits, " --limits"),
+        (compression, " --compression"),
+    ];
+    again.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
     if let Some(clients) = shrunk.plan.clients {
         again.push_str(&format!(" --clients {clients}"));
     }

@@ -13,6 +13,7 @@ use cetera_services::transport::INTERNAL_FRONTEND;
 use cetera_storage::wal::WalReader;
 
 use super::Host;
+use crate::allowances::Allowance;
 use crate::backup::ledger::Writer;
 use crate::backup::worker::{Member, Remote, Shared, Wait, Worker};
 use crate::core::{Core, Thread};
@@ -244,6 +245,7 @@ impl Host {
             self.send(Event::Archived(Unarchived { after, max_bytes: backup.log_bytes }), core);
         }
         if has_progressed {
+            core.backup.iter_mut().for_each(|backup| backup.renewals += 1);
             self.send(Event::ArchiveProgress, core);
         }
         if let Some(evidence) = evidence {
@@ -268,7 +270,7 @@ impl Host {
     /// Checks that the node, which releases its log through `index`, causes no gap while the log is within its limit.
     pub(super) fn check_release(&mut self, index: u64, core: &mut Core) {
         // Retention also yields to free space, which the node may have last measured during a disk fault.
-        let may_lack_space = self.may_fail || self.space.was_filled;
+        let may_lack_space = self.may_fail || self.space.was_filled || self.space.is_finite;
         let (Some(archiving), Some(backup)) = (self.archiving(), core.backup.as_ref().filter(|it| !it.has_timelines))
         else {
             return;
@@ -278,16 +280,18 @@ impl Host {
         archiving.released = archiving.released.max(index);
         // A member that does not know the archive's position must retain as much as fits.
         let needed = if archiving.is_positioned { first } else { index };
-        if may_lack_space
-            || index < first
-            || wal.bytes_from(needed) > backup.log_bytes.min(core.options.following_log_bytes())
-        {
+        // A larger store raises the limit above its minimum, but only once the node has measured it.
+        let limit = core.options.following_log_bytes().min(core.options.retention_minimums.following_bytes);
+        if index < first || wal.bytes_from(needed) > backup.log_bytes.min(limit) {
             return;
         }
         // The archive needs no entries before its first base.
         let Some(catalog) = backup.catalog(1).filter(|catalog| !catalog.bases.is_empty()) else { return };
         let reach = catalog.reach().unwrap_or_default().index;
-        if (first - 1..index).contains(&reach) && reach >= archiving.gap_end {
+        if (first - 1..index).contains(&reach)
+            && reach >= archiving.gap_end
+            && !(may_lack_space && core.checks.allowances.grant(Allowance::ReleasedLog))
+        {
             let member = self.index;
             core.checks
                 .violated(format!("backup: member {member} releases entry {index}; the archive ends at {reach}"));

@@ -17,6 +17,7 @@ use cetera_state::auth::TokenEffect;
 
 use super::Host;
 use super::process::Process;
+use crate::allowances::Fault;
 use crate::auto::{AutoEvent, requester};
 use crate::core::Core;
 use crate::task::{BACKUP_SLOTS, OPERATOR_SLOTS, outcome};
@@ -90,9 +91,15 @@ impl Environment for ShellEnv<'_> {
             core.trace.say(core.now_us, &format!("m{index}"), || format!("installs a snapshot at {through}"));
             core.checks.mirror(index).snapshot(through);
             core.snapshots += 1;
+            if core.options.has_scarce_log() {
+                core.checks.allowances.injected(Fault::ScarceLog);
+            }
         }
         core.checks.stepped(index, node);
         if let Some(published) = &effects.publish {
+            if core.options.quota_bytes.is_some() && !published.alarms.is_empty() {
+                core.checks.allowances.injected(Fault::QuotaExhausted);
+            }
             core.checks.check_published(index, node, published);
             if let Some(Err(what)) = core.limits.as_mut().map(|ledger| ledger.check(index, published)) {
                 core.checks.violated(what);

@@ -32,10 +32,10 @@ const TXN_OPS_MAX: usize = 128;
 const BCRYPT_COST: u32 = 4;
 
 /// Returns the login state for one incarnation of a member.
-fn logins(index: usize, incarnation: u32, core: &Core) -> Logins {
-    let Some(token_ttl_ms) = core.options.token_ttl_ms else { return Logins::default() };
+fn logins(index: usize, incarnation: u32, flags: &Options) -> Logins {
+    let Some(token_ttl_ms) = flags.token_ttl_ms else { return Logins::default() };
     let mut secret = [0; 32];
-    for (bytes, number) in secret.chunks_mut(8).zip([core.options.hub.seed, index as u64, u64::from(incarnation)]) {
+    for (bytes, number) in secret.chunks_mut(8).zip([flags.hub.seed, index as u64, u64::from(incarnation)]) {
         bytes.copy_from_slice(&number.to_le_bytes());
     }
     let (tokens, bcrypt_cost) = (Tokens::Simple, BCRYPT_COST);
@@ -80,7 +80,7 @@ impl Process {
             events: Vec::new(),
             work: Vec::new(),
             now_ms: 0,
-            logins: Arc::new(logins(index, incarnation, core)),
+            logins: Arc::new(logins(index, incarnation, flags)),
             response_sizes: flags.response_sizes,
         };
         let access = Access(Rc::new(RefCell::new(shared)));
@@ -95,9 +95,7 @@ impl Process {
             ids: Arc::new(RequestIds::new(node.first_request_id())),
         });
         let frontends = (0..core.options.frontends)
-            .map(|number| {
-                Frontend::new(number as u16, access.clone(), settings.clone(), &published, &core.options, index)
-            })
+            .map(|number| Frontend::new(number as u16, access.clone(), settings.clone(), &published, flags, index))
             .collect();
         let options = shell::Options {
             tick: Duration::from_millis(core.options.tick_ms),

@@ -8,8 +8,8 @@ use cetera_services::transport::INTERNAL_FRONTEND;
 use prost::Message as _;
 
 use super::Host;
+use crate::compression;
 use crate::core::{Core, Thread};
-use crate::{compression, limits};
 
 /// The retry timeout, in election timeouts. A proposal may be lost with its leader, and repeating it is harmless.
 const RETRY_ELECTIONS: u64 = 3;
@@ -55,10 +55,9 @@ impl Host {
         {
             let (id, published) = (process.settings.ids.next_id(), process.access.published());
             let is_etcd = core.backup.as_ref().is_some_and(|backup| backup.runs_etcd);
-            let request = compression::next_entry(&published, id).filter(|_| !is_etcd).or_else(|| {
-                core.limits.as_ref().and_then(|_| limits::next_entry(&published, id, core.faults_on, &mut core.rng))
-            });
-            if let Some(request) = request {
+            let request = compression::next_entry(&published, id)
+                .or_else(|| core.limits.as_ref()?.next_entry(&published, id, core.faults_on, &mut core.rng));
+            if let Some(request) = request.filter(|_| !is_etcd) {
                 // No attempt has this slot, so the reply is ignored.
                 let ticket = Ticket { frontend: INTERNAL_FRONTEND, slot: 0 };
                 self.send(Event::Propose(vec![Proposal { ticket, id, request }]), core);

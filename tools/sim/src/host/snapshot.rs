@@ -258,7 +258,7 @@ impl Host {
             }
             Err(error) => {
                 core.trace.say(core.now_us, &self.name(), || error.to_string());
-                if !self.may_fail && !core.checks.corrupted[self.index] {
+                if !self.excuses_failure(core) && !core.checks.excuses_damage(self.index) {
                     core.checks
                         .violated(format!("member {}: cannot prepare a fully received snapshot: {error}", self.index));
                 }

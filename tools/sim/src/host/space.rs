@@ -16,8 +16,12 @@ pub(crate) struct Space {
     fills: u32,
     /// The disk has been filled since the process started.
     pub(super) was_filled: bool,
+    /// The member has started on this disk, so it must be able to start again without space.
+    pub(super) has_directory: bool,
     /// Another program keeps taking the space that the member frees.
     pub(crate) is_contested: bool,
+    /// The volume is small enough for the member itself to fill it.
+    pub(crate) is_finite: bool,
     pub(crate) failed_rewrites: u64,
     probe_us: u64,
 }

@@ -2,10 +2,23 @@
 
 use super::machines::TOKEN;
 use super::members::published;
+use super::model::Model;
 use super::{COMPARISON_US, Cluster, MACHINES, Runbook, SIZES, Step};
+use crate::allowances::{Allowance, Fault};
 
 /// Part of the error with which a member stops when the leader knows that its log was longer.
 const OLD_COPY: &str = "old copy of the data directory";
+
+/// The share of roll-backs that race with a write or a restart, in runs with mixed features.
+const RACES_PER_MILLE: u64 = 400;
+
+/// The last write before a roll-back, which some members may lack.
+struct Race {
+    /// The data without it.
+    before: Model,
+    /// The members that are not rolled back, and whose disks show that it was committed.
+    witnesses: Vec<usize>,
+}
 
 impl Runbook {
     /// Turns a single member into a cluster, waits until all members hold everything, and returns the size.
@@ -127,11 +140,8 @@ impl Runbook {
         self.await_agreement()?;
         // Until the members have synced the commit index, a fork looks like an uncommitted entry.
         self.script.wait_us(COMPARISON_US);
-        // If a survivor has lost power meanwhile, the victims may have the only copies of a lease's expiry.
-        if !Self::agree(&self.script, &self.cluster.machines) {
-            self.await_agreement()?;
-            self.script.wait_us(COMPARISON_US);
-        }
+        self.script.allowances().injected(Fault::RollBack);
+        let race = self.race(&victims)?;
         let is_majority = victims.len() * 2 > size;
         let checks = &mut self.script.world.core.checks;
         let history = if is_majority {
@@ -140,13 +150,16 @@ impl Runbook {
             checks.history_of(victims[0])
         };
         self.roll_back(backups, history);
-        if is_majority && self.rng.chance(500) {
+        if is_majority && race.is_none() && self.rng.chance(500) {
             return self.fork(&victims, Cluster { model: old_model, ..self.cluster.clone() });
         }
         for &machine in &victims {
             self.host(machine).may_stop_with = Some(OLD_COPY);
         }
         self.start_beside_cluster(&victims);
+        if race.is_some() {
+            self.start(&self.cluster.machines.clone());
+        }
         // Depending on who is elected first, the victims catch up, stop with an error, or fork the log.
         self.script.wait_us(COMPARISON_US);
         let machines = self.cluster.machines.clone();
@@ -166,12 +179,71 @@ impl Runbook {
                 checks.rejoin(machine, history);
                 self.script.world.hosts[machine].may_stop_with = None;
             }
+            if let Some(Race { before, witnesses }) = race {
+                checks.end_race(*survivor);
+                if self.check_members().is_err()
+                    && witnesses.is_empty()
+                    && self.script.allowances().grant(Allowance::ForgottenCommit)
+                {
+                    self.cluster.model = before;
+                }
+            }
             return self.verify();
         }
         self.script.wait_us(COMPARISON_US);
         self.detach(&victims);
+        if let Some(race) = race {
+            return self.recover_from_race(&race, &machines);
+        }
         self.verify_recoverable(&self.cluster.clone())?;
         self.rebuild(&victims)
+    }
+
+    fn provokes_race(&mut self) -> bool {
+        self.script.world.core.mixing.as_mut().is_some_and(|rng| rng.chance(RACES_PER_MILLE))
+    }
+
+    /// Sometimes makes one more write, which another member may miss. Returns `None` if all members hold everything.
+    fn race(&mut self, victims: &[usize]) -> Step<Option<Race>> {
+        let before = self.cluster.model.clone();
+        let mut others: Vec<usize> = self.cluster.machines.iter().copied().filter(|it| !victims.contains(it)).collect();
+        // The archive's checks cannot follow a history that loses an entry.
+        if !self.plan.backup && self.provokes_race() {
+            if self.rng.chance(400) {
+                self.stop(&others[..1]);
+            }
+            // Unlike a put, a grant has the same result if it is retried.
+            self.grant_lease(victims[0])?;
+        } else if Self::agree(&self.script, &self.cluster.machines) {
+            return Ok(None);
+        }
+        let index = self.script.applied(victims[0]).max(self.script.world.core.checks.committed(victims[0]));
+        self.script.wait_us(self.rng.pick(&[0, 0, 5_000, 600_000]));
+        let checks = &mut self.script.world.core.checks;
+        checks.begin_race(others[0]);
+        others.retain(|machine| checks.knows_committed(*machine, index));
+        self.note("roll-back-race", &others);
+        Ok(Some(Race { before, witnesses: others }))
+    }
+
+    /// Checks the directories of the members that were not rolled back, and continues with the most complete one.
+    fn recover_from_race(&mut self, race: &Race, everyone: &[usize]) -> Step {
+        everyone.iter().for_each(|machine| self.script.lose_power(*machine));
+        let mut sides = Vec::new();
+        for machine in self.cluster.machines.clone() {
+            let mut side = Cluster { machines: vec![machine], ..self.cluster.clone() };
+            if let Err(error) = self.verify_recoverable(&side) {
+                if race.witnesses.contains(&machine) || !self.script.allowances().grant(Allowance::ForgottenCommit) {
+                    return Err(error);
+                }
+                side.model = race.before.clone();
+                self.verify_recoverable(&side)?;
+            }
+            sides.push(side);
+        }
+        self.cluster = sides.into_iter().max_by_key(|side| side.model != race.before).expect("one member is left");
+        let others: Vec<usize> = everyone.iter().copied().filter(|it| !self.cluster.machines.contains(it)).collect();
+        self.rebuild(&others)
     }
 
     /// Lets a rolled-back majority accept writes while the others are down, and then starts those.
@@ -189,9 +261,8 @@ impl Runbook {
         for _ in 0..self.rng.below(3) {
             self.interlude()?;
         }
-        // Members that are still starting would instead stop as outdated.
-        if !Self::agree(&self.script, &self.cluster.machines) {
-            self.await_agreement()?;
+        if self.provokes_race() {
+            self.restart(victims);
         }
         self.start(&survivors.machines);
         self.recover(vec![survivors, self.cluster.clone()], &[])

@@ -82,7 +82,7 @@ impl Volumes {
         self.write(load, bytes)?;
         let (victims, is_greedy) = (self.some_machines(), self.rng.chance(400));
         self.note(if is_greedy { "greedy-fill" } else { "fill" }, &victims);
-        self.is_sudden = true;
+        self.set_sudden(true);
         for machine in victims {
             let bytes = self.rng.pick(&[0, 0, 1_000, WAL_SEGMENT_BYTES, SEGMENT_BYTES]);
             self.leave_free(machine, if is_greedy { 0 } else { bytes });

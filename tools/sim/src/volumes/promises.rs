@@ -6,6 +6,7 @@ use cetera_proto::etcdserverpb as pb;
 
 use super::writes::{LEASED, is_refused_for_space, prefix_end};
 use super::{FileSystem, SECOND_US, SEGMENT_BYTES, Step, Volumes, WAL_SEGMENT_BYTES};
+use crate::allowances::Allowance;
 use crate::scenario::{ScriptError, put};
 
 /// The time in which the members measure their volumes, report their room and choose a leader.
@@ -68,7 +69,7 @@ impl Volumes {
                 && (self.script.world.hosts[voter].log_awaits_space()
                     || self.conditions(voter).contains(Condition::DiskBehind))
         };
-        if !self.is_sudden || !self.is_quorum(is_blocked) {
+        if !self.is_sudden || !self.is_quorum(is_blocked) || !self.script.allowances().grant(Allowance::QuorumBlocked) {
             return Err(error);
         }
         self.note("quorum-blocked", error.0);

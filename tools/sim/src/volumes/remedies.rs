@@ -6,6 +6,7 @@ use cetera_proto::etcdserverpb as pb;
 
 use super::writes::{BULK, is_refused_for_space, prefix_end};
 use super::{SECOND_US, SEGMENT_BYTES, Step, Volumes};
+use crate::allowances::Allowance;
 use crate::scenario::{ScriptError, compact};
 
 /// The time in which a remedy must take effect. It includes the retry of a failed checkpoint.
@@ -46,7 +47,10 @@ impl Volumes {
         self.delete(BULK)?;
         self.await_writes_with(|run, machine| {
             let is_alone = run.asks_for_space(machine) && !run.conditions(machine).contains(Condition::DiskFull);
-            if is_alone && run.script.world.core.compression.is_some() {
+            if is_alone
+                && run.script.world.core.compression.is_some()
+                && run.script.allowances().grant(Allowance::FullAlone)
+            {
                 run.enlarge(machine);
             }
         })

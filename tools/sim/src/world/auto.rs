@@ -15,6 +15,7 @@ use cetera_storage::vfs::MemoryVfs;
 
 use super::World;
 use super::operator::peer_urls;
+use crate::allowances::Allowance;
 use crate::auto::{Auto, AutoEvent, join_slot};
 use crate::backup::reader_on;
 use crate::checks::Mirror;
@@ -129,6 +130,7 @@ impl World {
     fn had_evidence(&self, host: usize) -> bool {
         let witness = self.hosts[host].auto.as_ref().and_then(|auto| auto.sole_witness);
         witness.is_none_or(|(at, start)| self.hosts[at].is_alive() && self.hosts[at].starts() == start)
+            || !self.core.checks.allowances.grant(Allowance::UnwitnessedForce)
     }
 
     fn survey(&mut self, host: usize) -> Option<()> {

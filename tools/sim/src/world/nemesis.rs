@@ -10,6 +10,7 @@ use cetera_storage::vfs::Vfs as _;
 use cetera_storage::vfs::memory::{Fault as DiskFault, FaultError, MemoryVfs, Op};
 
 use super::World;
+use crate::allowances;
 use crate::core::{Core, SimEvent};
 use crate::host::{DATA_DIR, Host, Role, STALLED_US, Slowdown};
 use crate::network::LinkFaults;
@@ -184,6 +185,7 @@ impl World {
         let Some((undo, what)) = self.inject(kind, lasts_us, targets) else { return };
         self.core.trace.note(self.core.now_us, Kind::Fault, at as u64, kind as u64, 1);
         self.core.trace.say(self.core.now_us, "FAULT", || format!("#{at} {} begins: {what}", kind.name()));
+        self.core.checks.allowances.injected(allowances::Fault::Random(kind));
         *self.nemesis.counts.entry(kind.name()).or_default() += 1;
         self.nemesis.overlaps += u64::from(self.nemesis.active > 0);
         self.nemesis.active += 1;
@@ -347,7 +349,12 @@ impl World {
             ColdCache => {
                 let members = subset(hosts, rng)?;
                 // A file system may never report a page as cached.
-                let forget = if lasts_us.is_multiple_of(3) { MemoryVfs::hide_cache } else { MemoryVfs::evict };
+                let forget = if lasts_us.is_multiple_of(3) {
+                    core.checks.allowances.injected(allowances::Fault::HiddenCache);
+                    MemoryVfs::hide_cache
+                } else {
+                    MemoryVfs::evict
+                };
                 members.iter().for_each(|member| forget(&hosts[*member].disk));
                 Some((Undo::Nothing, names(&members)))
             }

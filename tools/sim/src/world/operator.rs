@@ -9,8 +9,10 @@ mod pending;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cetera_node::auto::is_replica;
 use cetera_node::event::{Change, Event, MigrationEvent, Ticket};
 use cetera_proto::raftpb::{ConfChange, ConfChangeType};
+use cetera_rng::member_id::{is_replica_id, replica_id};
 use cetera_services::transport::INTERNAL_FRONTEND;
 use cetera_state::id;
 use cetera_state::member::{Member, write_addition, write_member, write_promotion};
@@ -49,6 +51,8 @@ pub(crate) struct Operator {
     rng: SimRng,
     /// Whether it starts tasks on its own.
     works: bool,
+    /// Whether it keeps a read replica in the cluster.
+    wants_replica: bool,
     slots: u64,
     in_flight: Option<InFlight>,
     /// The target number of voters.
@@ -74,6 +78,7 @@ impl Operator {
         let works = options.machines > options.members;
         Self {
             works,
+            wants_replica: plan.replicas,
             slots: OPERATOR_SLOTS,
             in_flight: None,
             target: rng.pick(&TARGETS),
@@ -228,6 +233,11 @@ impl World {
         position.is_some_and(|at| self.core.checks.knows_committed(at, index))
     }
 
+    /// Returns the machines of the read replicas.
+    pub(crate) fn replicas(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|at| is_replica_id(self.core.ids[*at])).collect()
+    }
+
     /// Returns the machines of the voters that can run.
     pub(crate) fn voters(&self) -> Vec<usize> {
         let voters = self.membership().voters();
@@ -275,18 +285,33 @@ impl World {
         self.operator.is_idle() && self.operator.pending.holds_for_all_outcomes(&current.voters(), is_enough)
     }
 
+    fn add_replica(&mut self, current: &Membership) -> Option<Task> {
+        let is_missing = !current.members.is_empty() && !current.members.iter().any(is_replica);
+        if !self.operator.wants_replica || !is_missing || self.is_migrating() {
+            return None;
+        }
+        let machine = self.hosts.iter().position(|host| host.role == Role::Unused)?;
+        let id = replica_id(self.operator.rng.bits());
+        self.operator.reserved.insert(id, machine);
+        Some(Task::Add { machine, id, learner: true })
+    }
+
     fn next_task(&mut self) -> Option<Task> {
         let current = self.membership();
         if let Some((&id, &machine)) = self.operator.reserved.iter().next() {
             // The addition may be in some log, so retry until the member is listed.
-            return Some(Task::Add { machine, id, learner: self.operator.rng.chance(700) });
+            return Some(Task::Add { machine, id, learner: self.operator.rng.chance(700) || is_replica_id(id) });
         }
         let voters = current.voters();
         // Remove permanently lost members first.
         if current.members.iter().any(|member| !self.is_available(member.id)) {
             return self.remove_lost(&current);
         }
-        let learner = current.members.iter().find(|member| member.is_learner).map(|member| member.id);
+        if let Some(task) = self.add_replica(&current) {
+            return Some(task);
+        }
+        let learner =
+            current.members.iter().find(|member| member.is_learner && !is_replica(member)).map(|member| member.id);
         let rng = &mut self.operator.rng;
         let chosen = rng.below(100);
         let (first, second) = (rng.bits(), rng.bits());
@@ -375,10 +400,13 @@ impl World {
                 let member = Member { id, peer_urls: peer_urls(machine), is_learner: learner, ..Member::default() };
                 let kind =
                     if learner { ConfChangeType::ConfChangeAddLearnerNode } else { ConfChangeType::ConfChangeAddNode };
+                // Read replicas neither count toward the learner limit nor are subject to it.
+                let members = self.membership().members;
+                let exempt = members.iter().filter(|it| is_replica(it) || it.is_learner && is_replica_id(id)).count();
                 // An etcd member proposes an addition without its learner limit.
                 let context = match self.is_migrating() && self.operator.rng.chance(700) {
                     true => write_member(&member),
-                    false => write_addition(&member, self.hosts[at].max_learners()),
+                    false => write_addition(&member, self.hosts[at].max_learners() + exempt),
                 };
                 (kind, id, context)
             }
