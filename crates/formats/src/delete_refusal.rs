@@ -18,11 +18,6 @@ pub fn delete_refusal(range: Option<(&[u8], &[u8])>) -> String {
     )
 }
 
-/// Returns whether `message` came from [`delete_refusal`].
-pub fn is_delete_refusal(message: &str) -> bool {
-    message.starts_with(START)
-}
-
 fn arguments(key: &[u8], end: &[u8]) -> Option<String> {
     let (flag, keys) = match (key, end) {
         (_, b"") => ("", vec![key]),
@@ -72,7 +67,7 @@ mod tests {
         ] {
             let text = crate::message(&delete_refusal(Some((key.as_bytes(), end.as_bytes()))));
             assert_eq!(text.split('`').nth(1), Some(&*format!("cetera del --in-parts {expected}")));
-            assert!(is_delete_refusal(&text));
+            assert!(text.starts_with(START));
         }
     }
 }

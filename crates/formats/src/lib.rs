@@ -19,7 +19,7 @@ mod size;
 mod sort;
 mod url;
 
-pub use delete_refusal::{delete_refusal, is_delete_refusal};
+pub use delete_refusal::delete_refusal;
 pub use duration::{format_duration, parse_duration, parse_unsigned_duration};
 pub use escape::{escape, escape_json, is_control, message, printable, report_line, shell_word};
 pub use json::{JsonStyle, json_string, write_json_string};

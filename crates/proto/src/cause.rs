@@ -13,6 +13,7 @@ pub const RESPONSE_TOO_LARGE: &str = "grpc: trying to send message larger than m
 pub const NOT_IN_NAMESPACE: &str = " is not supported with --namespace";
 /// Ends the message of a member that reports a history conflict.
 pub const OTHER_HISTORY: &str = "a different cluster history";
+const NO_SPACE_TO_DELETE: &str = "etcdserver: mvcc: database space exceeded: the disk has no room to record";
 
 macro_rules! causes {
     ($($name:ident $(($_etcd:ident))? $_code:ident $text:literal,)*) => {
@@ -25,6 +26,8 @@ macro_rules! causes {
             RateLimited,
             /// A limit on keys, bytes or watches rejected the request.
             OverLimit,
+            /// The disk has no room to record a delete. The message gives a command that deletes in parts.
+            NoSpaceToDelete,
             /// The client or the receiver of a message rejected it for its size.
             MessageTooLarge,
             /// The server executed the request, but the response exceeds its size limit.
@@ -86,6 +89,7 @@ impl Cause {
             // These come first, because they quote a prefix or a client's name, which can contain any text.
             _ if message.starts_with(LIMIT_EXCEEDED) && message.ends_with(PER_SECOND) => Cause::RateLimited,
             _ if message.starts_with(LIMIT_EXCEEDED) => Cause::OverLimit,
+            _ if message.starts_with(NO_SPACE_TO_DELETE) => Cause::NoSpaceToDelete,
             _ if message.starts_with(RESPONSE_TOO_LARGE) => Cause::ResponseTooLarge,
             _ if TOO_LARGE.iter().any(|start| message.starts_with(start)) => Cause::MessageTooLarge,
             _ if message.ends_with(NOT_IN_NAMESPACE) => Cause::NotInNamespace,

@@ -21,7 +21,6 @@ use cetera_node::limits::STALE_ELECTIONS;
 use cetera_node::nospace::nospace_clear_below;
 use cetera_proto::etcdserverpb as pb;
 use cetera_services::RevisionSample;
-use cetera_state::ApplyError;
 use cetera_storage::crc::crc32c;
 use cetera_storage::vfs::{Vfs, read_file, replace_file};
 use prost::Message as _;
@@ -199,7 +198,7 @@ impl Housekeeper {
                     "used-bytes" = used,
                     "quota-bytes" = quota,
                 ),
-                Err(ProposeError::Failed(error)) if error != ApplyError::Compacted.to_string() => {
+                Err(ProposeError::Failed(error)) if self.proposer.node.published().view.compacted() < revision => {
                     log::warning!("the quota is nearly full, and compaction failed", "error" = error);
                     return BUSY_SAMPLE;
                 }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use cetera_etcd::Code;
 use cetera_etcd::raw::{Namespace, Status};
-use cetera_proto::cause::NOT_IN_NAMESPACE;
+use cetera_proto::cause::{Cause, NOT_IN_NAMESPACE};
 use cetera_proto::etcdserverpb::response_op::Response;
 use cetera_proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseTimeToLiveResponse, PutRequest, PutResponse, RangeRequest,
@@ -106,7 +106,7 @@ pub(super) fn enter(namespace: &Namespace, method: M, payload: Payload) -> Resul
 /// Rewrites the command in the refusal of `delete`, the client's DeleteRange request. Through this proxy, the member's
 /// command would select other keys.
 pub(super) fn leave_error(namespace: &Namespace, delete: Option<Bytes>, status: Status) -> Status {
-    let refused = delete.filter(|_| !namespace.is_root() && cetera_formats::is_delete_refusal(&status.message));
+    let refused = delete.filter(|_| !namespace.is_root() && Cause::of(&status.message) == Cause::NoSpaceToDelete);
     let Some(Ok(request)) = refused.map(DeleteRangeRequest::decode) else { return status };
     let text = cetera_formats::delete_refusal(Some((&request.key, &request.range_end)));
     Status::new(status.code, text + ". Run it only through this proxy, because its keys are relative to a namespace")

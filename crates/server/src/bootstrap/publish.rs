@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use cetera_config::{self as config, Config};
 use cetera_log as log;
+use cetera_proto::cause::Cause;
 use cetera_proto::{etcdserverpb as pb, membershippb};
-use cetera_services::status::Error;
 
 use crate::proposer::{ProposeError, Proposer};
 use crate::versions;
@@ -66,7 +66,7 @@ fn propose_until_applied(proposer: &Proposer, request: impl Fn() -> pb::Internal
             Err(ProposeError::Stopped) => return Err(STOPPED.to_owned()),
             Err(ProposeError::Failed(error)) => {
                 // A snapshot or a new leader ends an attempt early with a timeout, which is normal while joining.
-                let is_interrupted = error == Error::Timeout.row().1 && started.elapsed() < proposer.timeout;
+                let is_interrupted = Cause::of(&error) == Cause::Timeout && started.elapsed() < proposer.timeout;
                 // Log each error once: a fenced member rejects proposals until it is repaired.
                 if !is_interrupted && last_error.as_ref() != Some(&error) {
                     log::warning!(

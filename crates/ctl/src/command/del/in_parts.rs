@@ -139,7 +139,7 @@ fn successor(key: &[u8]) -> Bytes {
 }
 
 fn is_full(error: &rpc::Error) -> bool {
-    error.0.reason() == Cause::NoSpace || cetera_formats::is_delete_refusal(&error.0.message)
+    matches!(error.0.reason(), Cause::NoSpace | Cause::NoSpaceToDelete)
 }
 
 fn is_denied(error: &rpc::Error) -> bool {
