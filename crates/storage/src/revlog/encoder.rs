@@ -4,7 +4,10 @@
 //! earlier version of the key, or a sibling such as another pod of the same deployment. If the delta is large, the
 //! payload becomes a frame instead.
 //!
-//! Invariant: a record is stored compressed only if its stored bytes and those of its frame decode to the payload.
+//! Invariants:
+//!
+//! - A record is stored compressed only if its stored bytes and those of its frame decode to the payload.
+//! - A frame and its deltas belong to at most [`FRAME_KEYS_MAX`] keys, which bounds the cost of one corrupt record.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -14,6 +17,8 @@ use super::record::{self, Location, Parsed};
 use crate::compression::{Gate, is_worthwhile};
 use crate::{crc::crc32c, revision::Revision};
 
+/// The number of keys that may share a frame, including its own. The manual states this value.
+pub(super) const FRAME_KEYS_MAX: usize = 64;
 /// A delta may take this fraction of the payload, plus a constant.
 const DELTA_DIVISOR: usize = 10;
 const DELTA_SLACK_BYTES: usize = 256;
@@ -30,6 +35,8 @@ pub(super) struct Encoder {
     segment: u32,
     /// The newest frame of each key in that segment.
     frames: BTreeMap<Box<[u8]>, Location>,
+    /// The checksums of the other keys with deltas against the frame at each offset.
+    dependents: BTreeMap<u32, Vec<u32>>,
     table_bytes: usize,
     gate: Gate,
     block: Vec<u8>,
@@ -55,12 +62,19 @@ impl Encoder {
         if self.segment != raw.segment || self.table_bytes > TABLE_BYTES_MAX {
             (self.segment, self.table_bytes) = (raw.segment, 0);
             self.frames.clear();
+            self.dependents.clear();
         }
         let put = Put { raw, revision, payload, rest };
-        let delta = self.nearest(key, raw.len).and_then(|frame| {
+        let delta = self.nearest(key, raw.len).and_then(|(frame, is_new)| {
             let (offset, len) = (u64::from(frame.offset), frame.stored_bytes());
             let dictionary = contents.is_cached(offset, len).then(|| contents.frame(offset, len))?.ok()?;
-            self.compress(put, Some(frame), &dictionary)
+            let delta = self.compress(put, Some(frame), &dictionary)?;
+            if is_new {
+                let keys = self.dependents.entry(frame.offset).or_default();
+                self.table_bytes += if keys.is_empty() { ENTRY_BYTES } else { size_of::<u32>() };
+                keys.push(crc32c(key));
+            }
+            Some(delta)
         });
         let location = delta.or_else(|| self.compress(put, None, &[])).unwrap_or(raw);
         self.gate.record(payload.len(), payload.len() - location.saved_bytes() as usize);
@@ -91,8 +105,8 @@ impl Encoder {
         }
     }
 
-    /// Returns the best frame for a payload of `len` bytes.
-    fn nearest(&self, key: &[u8], len: u32) -> Option<Location> {
+    /// Returns the best frame for a payload of `len` bytes, and whether `key` would be a new dependent of it.
+    fn nearest(&self, key: &[u8], len: u32) -> Option<(Location, bool)> {
         let before = self.frames.range::<[u8], _>((Unbounded, Included(key))).next_back();
         let after = self.frames.range::<[u8], _>((Excluded(key), Unbounded)).next();
         let usable = after.into_iter().chain(before).filter(|(_, frame)| {
@@ -100,7 +114,13 @@ impl Encoder {
         });
         // The last of equals wins, which is the key's own frame if it has one.
         let shared = |other: &[u8]| other.iter().zip(key).take_while(|(a, b)| a == b).count();
-        usable.max_by_key(|(other, _)| shared(other)).map(|(_, frame)| *frame)
+        let id = crc32c(key);
+        let open = usable.filter_map(|(other, frame)| {
+            let keys = self.dependents.get(&frame.offset).map_or(&[][..], Vec::as_slice);
+            let is_new = **other != *key && !keys.contains(&id);
+            (!is_new || keys.len() + 1 < FRAME_KEYS_MAX).then(|| (shared(other), *frame, is_new))
+        });
+        open.max_by_key(|(shared, ..)| *shared).map(|(_, frame, is_new)| (frame, is_new))
     }
 
     /// Builds and verifies a compressed record. Returns `None` if it is too large or does not decode to the payload.
