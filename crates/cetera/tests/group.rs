@@ -8,6 +8,7 @@ mod auto;
 mod bootstrap;
 mod bulk_delete;
 mod compression;
+mod damage;
 mod discovery;
 #[cfg(target_os = "linux")]
 mod footprint;

@@ -11,7 +11,8 @@ use cetera_storage::revision::Revision;
 use cetera_storage::revlog::{LogError, LogReader, Record};
 
 use crate::encode::key_of_payload;
-use crate::tree::Tree;
+use crate::past::KeyRevision;
+use crate::tree::{Key, Tree};
 use crate::view::View;
 
 /// A repeatable traversal of the records that survive compaction.
@@ -79,6 +80,16 @@ impl KeptRecords {
             if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         taken.map(|()| more)
+    }
+}
+
+impl View {
+    /// Iterates over the records that [`KeptRecords`] visits, using only the index: by key, and newest first.
+    pub fn kept(&self) -> impl Iterator<Item = (Key<'_>, KeyRevision)> {
+        self.index.iter().flat_map(|entry| {
+            let first = entry.kept_from(self.compacted).unwrap_or(Revision::new(self.compacted + 1, 0));
+            entry.revisions().take_while(move |it| it.modified >= first).map(move |it| (entry.key(), it))
+        })
     }
 }
 

@@ -21,10 +21,12 @@
 //! Invariants:
 //!
 //! - Corruption in the synced part of the write-ahead log prevents startup, with an error that names the file and
-//!   offset. A torn tail after that part is truncated and reported.
+//!   offset, unless it is one flipped bit and another voter can repair the member. A torn tail after that part is
+//!   truncated and reported.
 //! - A joiner never replays the log onto a state that lacks restored data (see `bootstrap::first_offered`).
 
 mod alone;
+mod flipped;
 mod identity;
 pub mod ownership;
 mod restored;
@@ -44,7 +46,7 @@ use cetera_state::{EtcdFlags, State, StateLimits, StateRestore};
 use cetera_storage::checkpoint::{self, CheckpointReader};
 use cetera_storage::compression::Compression;
 use cetera_storage::datadir::{self, DataDir, DataDirError};
-use cetera_storage::revlog::{LogManifest, RevLog, RevLogOptions};
+use cetera_storage::revlog::{LogError, LogManifest, RevLog, RevLogOptions};
 use cetera_storage::vfs::Vfs;
 use cetera_storage::wal::{Recovered, TornTail, Wal, WalBatch, WalEntry, WalOptions, WalReader};
 use prost::Message as _;
@@ -284,7 +286,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let corrupt_checkpoints = skipped.map(ToString::to_string).collect();
     // Open the write-ahead log before truncating the revision log, so that nothing is changed if the two do not line
     // up.
-    let Some((mut wal, recovered, first_start)) = open_wal(vfs, &data_dir.wal_dir(), &start, index, make)? else {
+    let mut corrected = None;
+    let Some((mut wal, recovered, first_start)) = open_wal(vfs, &data_dir, &start, index, make, &mut corrected)? else {
         return Ok(None);
     };
     ownership::bind(vfs.as_ref(), dir, dir, wal.epoch(), start.nonce)?;
@@ -396,7 +399,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         sole_voter: group.is_sole_voter(),
         forced,
         corrupt_checkpoints,
-        corruption: corrupt.found.as_ref().map(ToString::to_string),
+        corruption: corrupt.found.as_ref().map(ToString::to_string).or(corrected),
         removed,
     };
     let config = NodeConfig {
@@ -479,17 +482,24 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
 }
 
 /// Opens the write-ahead log after the checkpoint. If `make` is set, initializes a log that is missing or incomplete.
+/// `corrected` receives the corruption that was corrected, if any.
 fn open_wal(
     vfs: &Arc<dyn Vfs>,
-    dir: &Path,
+    data_dir: &DataDir,
     start: &Start,
     checkpoint: Option<u64>,
     make: bool,
+    corrected: &mut Option<String>,
 ) -> Result<Option<(Wal, Recovered, bool)>, StartError> {
+    let dir = &data_dir.wal_dir();
     let metadata: Bytes = Metadata { node_id: start.member_id, cluster_id: start.cluster_id }.encode_to_vec().into();
     if Wal::exists(vfs.as_ref(), dir).map_err(storage)? {
-        let after = checkpoint.unwrap_or(0);
-        let (mut wal, mut recovered) = Wal::open(vfs.clone(), dir, start.wal.clone(), after).map_err(storage)?;
+        let open = || Wal::open(vfs.clone(), dir, start.wal.clone(), checkpoint.unwrap_or(0));
+        let (mut wal, mut recovered) = open().or_else(|error| {
+            flipped::correct(vfs, data_dir, start, &error)?;
+            *corrected = Some(error.to_string());
+            open().map_err(storage)
+        })?;
         let unfinished = checkpoint.is_none() && recovered.state.is_none();
         if unfinished {
             if !make {
@@ -521,7 +531,8 @@ fn open_wal(
     Ok(Some((wal, recovered, true)))
 }
 
-/// Loads the state from the checkpoint, or creates an empty state.
+/// Loads the state and verifies the end of its revision log. That log is truncated only if the member can start,
+/// because a salvage may need its later records.
 fn restore(
     vfs: &Arc<dyn Vfs>,
     data_dir: &DataDir,
@@ -530,8 +541,34 @@ fn restore(
     corrupt: &mut Corruption,
 ) -> Result<State, StartError> {
     let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
+    let open = |manifest: &LogManifest| RevLog::open(vfs.clone(), &dir, start.log, manifest);
+    let mut damage = None;
+    let restored = load(reader, start, |manifest| {
+        let log = RevLog::inspect(vfs.clone(), &dir, manifest)?;
+        match log.reader().verify(VERIFY_AT_START_BYTES) {
+            Err(error) if error.is_corruption() => {
+                damage = Some(error);
+                Ok(log)
+            }
+            verified => verified.map(|_| drop(log)).and_then(|()| open(manifest)),
+        }
+    })?;
+    let Some(error) = damage else { return Ok(restored) };
+    corrupt.note(&restored, storage(error))?;
+    drop(restored);
+    let reader = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(storage)?;
+    // Verifying again marks the corrupt segment in the log that the node gets.
+    load(reader, start, |manifest| open(manifest).inspect(|log| drop(log.reader().verify(VERIFY_AT_START_BYTES))))
+}
+
+/// Loads the state from the checkpoint, or creates an empty state.
+fn load(
+    reader: Option<CheckpointReader>,
+    start: &Start,
+    open: impl FnOnce(&LogManifest) -> Result<RevLog, LogError>,
+) -> Result<State, StartError> {
     let Some(mut reader) = reader else {
-        let log = RevLog::open(vfs.clone(), &dir, start.log, &LogManifest::default()).map_err(storage)?;
+        let log = open(&LogManifest::default()).map_err(storage)?;
         return Ok(State::create(Store::create(log), start.limits));
     };
     let mut parts = StateRestore::new();
@@ -540,13 +577,7 @@ fn restore(
             return Err(StartError::State(format!("checkpoint {}: unknown chunk kind {kind}", reader.index())));
         }
     }
-    let restored =
-        parts.finish(start.limits, |manifest| RevLog::open(vfs.clone(), &dir, start.log, manifest)).map_err(state)?;
-    match restored.store().log().reader().verify(VERIFY_AT_START_BYTES) {
-        Err(error) if error.is_corruption() => corrupt.note(&restored, storage(error))?,
-        verified => drop(verified.map_err(storage)?),
-    }
-    Ok(restored)
+    parts.finish(start.limits, open).map_err(state)
 }
 
 /// Corruption found at startup. A member with other voters starts fenced and receives their state.

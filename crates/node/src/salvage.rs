@@ -2,26 +2,26 @@
 //!
 //! The state is the newest checkpoint plus the entries of the write-ahead log (WAL), replayed in memory. If the replay
 //! ends early because the WAL is missing or data is corrupt, the later records of the revision log still provide the
-//! keys. They also take precedence over entries that contradict them and are not known to be committed. Everything that
-//! could not be read is reported.
+//! keys. They also take precedence over entries that contradict them and are not known to be committed. Corrupt records
+//! are in turn rebuilt from the WAL. Everything that could not be read is reported.
 
+mod base;
 mod later;
+mod log;
 mod source;
 
 use std::path::Path;
-use std::sync::Arc;
 
-use cetera_mvcc::{KeptRecords, KeyRevision, Store, View};
+use cetera_mvcc::{KeptRecords, KeyRevision, View};
 use cetera_proto::etcdserverpb::Metadata;
 use cetera_proto::raftpb::HardState;
-use cetera_state::{EtcdFlags, State, StateExport, StateLimits, StateRestore};
-use cetera_storage::checkpoint;
-use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions};
+use cetera_state::{EtcdFlags, State, StateExport};
+use cetera_storage::revlog::Record;
 use cetera_storage::vfs::Vfs;
-use cetera_storage::wal::WalContents;
 use prost::Message as _;
 
 use self::later::{Agreement, LaterRecord};
+use self::log::{Damage, Log};
 use self::source::Source;
 pub use self::source::is_member_directory;
 use crate::replay::{Unannotated, each_logged, replay_entry};
@@ -42,10 +42,12 @@ pub struct Salvaged {
     pub compacted: Option<i64>,
     /// What is missing from the state, one sentence each. Empty if it is complete.
     pub problems: Vec<String>,
+    /// The corruption that was found, even if another copy has made up for it.
+    pub corruption: Vec<String>,
     /// Why the state may not be the cluster's, even if it was read completely.
     pub doubt: Option<&'static str>,
-    /// The readable records of the live keys, if the history is corrupt.
-    live: Vec<KeyRevision>,
+    /// The records to read by location, if corruption prevents a scan.
+    listed: Option<Vec<KeyRevision>>,
     /// The records after the revision of `state`.
     later: Vec<LaterRecord>,
     source: Source,
@@ -56,19 +58,30 @@ pub struct Salvaged {
 /// # Errors
 /// `dir` holds no readable state, or a server is running on it.
 pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvaged, String> {
-    let source = Source::open(vfs, dir, options.wal_dir)?;
+    let mut source = Source::open(vfs, dir, options.wal_dir)?;
     let mut problems = Vec::new();
-    let checkpoint = load(&source);
+    let checkpoint = base::load(&source);
     let has_base = checkpoint.is_ok();
-    let mut state = checkpoint.or_else(|error| {
+    let (mut state, corruption) = checkpoint.or_else(|error| {
         problems.push(format!(
             "the checkpoint cannot be used ({error}): the snapshot has no leases, users or roles, authentication is off, \
              and keys that were deleted and compacted may reappear"
         ));
-        empty(source.overlay()?)
+        base::empty(source.overlay()?).map(|state| (state, None))
     })?;
+    let mut corruption = Vec::from_iter(corruption);
+    if let Ok(wal) = &mut source.wal {
+        wal.skip_damage_through(state.applied_index());
+        match &wal.damage {
+            Some(Damage::Corrected(error)) => problems.push(format!(
+                "{error}: one flipped bit was corrected; only the keys can be verified against the revision log"
+            )),
+            Some(Damage::Cut(error) | Damage::Skipped(error)) => corruption.push(error.clone()),
+            None => {}
+        }
+    }
     let mut later_problems = Vec::new();
-    let (mut later, mut dependents) = later::find(&source, state.store().revision(), &mut later_problems);
+    let (mut later, mut dependents) = later::find(&source, state.store().revision(), false, &mut later_problems);
     let mut is_ahead = false;
     let replayed = match &source.wal {
         // The log may begin at index 1 even though the state began with a restored snapshot.
@@ -88,9 +101,16 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
                 state.applied_index()
             )
         }));
+        if !is_ahead && !later_problems.is_empty() {
+            later_problems.clear();
+            (later, dependents) = later::find(&source, state.store().revision(), true, &mut later_problems);
+        }
         problems.append(&mut later_problems);
         later.retain(|record| record.revision.main > state.store().revision());
         later::distrust_last(&mut later, is_ahead, &mut problems);
+        if !is_ahead {
+            later::name_unmatched(&source, state.applied_index(), &later, &mut problems);
+        }
     } else {
         later.clear();
     }
@@ -101,21 +121,25 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
     }
     let state = state.export().map_err(text)?;
     let revision = later.last().map_or(state.view.revision(), |record| record.revision.main);
-    let (mut compacted, mut live) = (None, Vec::new());
-    if let Err(error) = each_kept(&state.view, &mut |_| Ok(())) {
-        problems.push(format!("{error}: the history before revision {} is left out", state.view.revision()));
-        compacted = Some(state.view.revision());
-        live = readable_keys(&state.view, &mut problems);
+    let (view, mut compacted, mut listed) = (&state.view, None, None);
+    if let Err(error) = each_kept(view, &mut |_| Ok(())) {
+        let mut records: Vec<_> = view.kept().map(|(_, change)| change).collect();
+        if records.iter().any(|change| view.at(change.location).is_err()) {
+            problems.push(format!("{error}: the history before revision {} is left out", view.revision()));
+            (compacted, records) = (Some(view.revision()), readable_keys(view, &mut problems));
+        }
+        records.sort_by_key(|change| change.modified);
+        listed = Some(records);
     }
     let doubt = doubt(&source, &state);
-    Ok(Salvaged { state, revision, compacted, problems, doubt, live, later, source })
+    Ok(Salvaged { state, revision, compacted, problems, corruption, doubt, listed, later, source })
 }
 
 fn doubt(source: &Source, state: &StateExport) -> Option<&'static str> {
     if source.is_fenced {
         return Some("the member was fenced because its state is corrupt or differs from the cluster's");
     }
-    let id = Metadata::decode(source.wal.as_ref().ok()?.metadata.clone()).ok()?.node_id;
+    let id = Metadata::decode(source.wal.as_ref().ok()?.contents.metadata.clone()).ok()?.node_id;
     let has_joined = state.members.iter().any(|member| member.id == id) || state.removed_members.contains(&id);
     (!has_joined).then_some("the member stopped before it had received the cluster's data")
 }
@@ -123,44 +147,15 @@ fn doubt(source: &Source, state: &StateExport) -> Option<&'static str> {
 impl Salvaged {
     /// Passes all records to `each` in revision order. Every call passes the same records.
     pub fn each_record(&self, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>) -> Result<(), String> {
-        if self.compacted.is_none() {
+        if self.listed.is_none() {
             each_kept(&self.state.view, each)?;
         }
-        for key in &self.live {
+        for key in self.listed.iter().flatten() {
             let payload = self.state.view.at(key.location).map_err(text)?;
-            each(Record { revision: key.modified, tombstone: false, payload: &payload })?;
+            each(Record { revision: key.modified, tombstone: key.is_tombstone(), payload: &payload })?;
         }
         self.later.iter().try_for_each(|record| record.read(&self.source, &mut *each)?)
     }
-}
-
-/// Loads the state on which the write-ahead log is replayed.
-fn load(source: &Source) -> Result<State, String> {
-    let mut state = load_checkpoint(source)?;
-    if source.is_from_etcd {
-        state.begin_migration();
-    }
-    Ok(state)
-}
-
-/// Loads the state of the newest checkpoint, or an empty state if there is none.
-fn load_checkpoint(source: &Source) -> Result<State, String> {
-    let (vfs, dir) = (source.overlay()?, &source.checkpoint_dir);
-    let Some(mut reader) = checkpoint::open_newest(vfs.clone(), dir).map_err(text)? else { return empty(vfs) };
-    let mut parts = StateRestore::new();
-    while let Some((kind, data)) = reader.next_chunk().map_err(text)? {
-        if !parts.chunk(kind, data).map_err(text)? {
-            return Err(format!("{} has a chunk of unknown kind {kind}", reader.path().display()));
-        }
-    }
-    parts
-        .finish(StateLimits::default(), |manifest| RevLog::open(vfs, dir, RevLogOptions::default(), manifest))
-        .map_err(text)
-}
-
-fn empty(vfs: Arc<dyn Vfs>) -> Result<State, String> {
-    let log = RevLog::open(vfs, Path::new("log"), RevLogOptions::default(), &LogManifest::default()).map_err(text)?;
-    Ok(State::create(Store::create(log), StateLimits::default()))
 }
 
 /// The reason that a replay ended early.
@@ -180,12 +175,13 @@ impl From<String> for Stop {
 /// entries before the first one that failed or may have been replaced.
 fn replay(
     source: &Source,
-    wal: &WalContents,
+    log: &Log,
     state: &mut State,
     later: &[LaterRecord],
     options: Options<'_>,
     problems: &mut Vec<String>,
 ) -> Result<(), Stop> {
+    let (wal, is_corrected) = (&log.contents, matches!(log.damage, Some(Damage::Corrected(_))));
     let (start, (first, last)) = (state.applied_index(), wal.reader.range());
     if first > start + 1 {
         return Err(format!("the write-ahead log begins at index {first}, and no checkpoint reaches that far").into());
@@ -199,10 +195,11 @@ fn replay(
     // A restore discards the salvaged members, so an addition with an unknown outcome must not stop the replay.
     let mut unannotated = Unannotated::new(&wal.reader, member_id, EtcdFlags::DEFAULT.deciding(true));
     let mut apply = |state: &mut State, entry| replay_entry(state, &unannotated.complete(state, entry)?).map_err(text);
+    let start_revision = state.store().revision();
     let last_revision = later.last().map_or(0, |record| record.revision.main);
     let mut applied = start;
     // The last entry that is committed whatever the revision log holds, and its revision.
-    let (mut known, mut known_revision) = (start, state.store().revision());
+    let (mut known, mut known_revision) = (start, start_revision);
     // The last entry that wrote a revision before the last one in the revision log.
     let mut recorded = start;
     let replayed = each_logged(&wal.reader, start + 1, through.min(last), |entry| {
@@ -223,7 +220,7 @@ fn replay(
         Ok::<(), String>(())
     });
     let mut rewind = |state: &mut State, index| {
-        *state = load(source)?;
+        *state = base::load(source)?.0;
         each_logged(&wal.reader, start + 1, index, |entry| apply(state, entry))
     };
     if replayed.is_err() {
@@ -232,6 +229,13 @@ fn replay(
     }
     // A wrong state may have other records than its entries produce.
     let is_comparable = source.applied.is_none() && !source.is_fenced;
+    if is_comparable
+        && is_corrected
+        && matches!(later::compare(source, later, state, start_revision)?, Agreement::Differs(_))
+    {
+        rewind(state, start)?;
+        return Err("the corrected write-ahead log differs from the revision log".to_owned().into());
+    }
     let agreement = if is_comparable { later::compare(source, later, state, known_revision)? } else { Agreement::Same };
     if let Agreement::Differs(revision) = agreement {
         rewind(state, known)?;
@@ -249,6 +253,9 @@ fn replay(
         rewind(state, applied)?;
     }
     replayed?;
+    if matches!(log.damage, Some(Damage::Cut(_))) && source.applied.is_none() {
+        return Err(format!("the write-ahead log is corrupt after index {last}").into());
+    }
     if through > last {
         return Err(format!("the write-ahead log ends at index {last}, before the applied index {through}").into());
     }
@@ -271,7 +278,7 @@ fn each_kept(view: &View, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>
     KeptRecords::new(view.clone()).try_step(u64::MAX, each)?.map(drop).map_err(text)
 }
 
-/// Returns the intact current records of the live keys, in revision order.
+/// Returns the intact current records of the live keys.
 fn readable_keys(view: &View, problems: &mut Vec<String>) -> Vec<KeyRevision> {
     let mut live = Vec::new();
     for (key, current) in view.live(b"\0", b"\0") {
@@ -280,7 +287,6 @@ fn readable_keys(view: &View, problems: &mut Vec<String>) -> Vec<KeyRevision> {
             Err(error) => problems.push(format!("key \"{}\" is left out: {error}", key.to_vec().escape_ascii())),
         }
     }
-    live.sort_by_key(|key| key.modified);
     live
 }
 

@@ -7,6 +7,7 @@ mod etcd_peers;
 mod failover;
 mod failure;
 mod flags;
+mod flips;
 mod forward;
 mod halves;
 mod harness;

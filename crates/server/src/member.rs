@@ -479,6 +479,7 @@ impl Member {
             peers.stop();
         }
         self.peer_ports.clear();
+        self.running.threads.close_log();
         result
     }
 }

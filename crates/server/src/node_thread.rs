@@ -98,6 +98,11 @@ impl NodeThreads {
         any_panicked(&mut self.helpers) || self.handle.has_lost_worker()
     }
 
+    /// Completes the write-ahead log, so that the process may exit. The node thread must have exited.
+    pub(crate) fn close_log(&self) {
+        self.log.close();
+    }
+
     /// Stops and joins the helper threads. The node thread must have exited.
     pub fn join_helpers(&mut self) {
         self.handle.release_node();

@@ -290,12 +290,16 @@ pub fn open_newest(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Option<CheckpointRea
     let mut skipped = Vec::new();
     for (log, index) in found.into_iter().rev() {
         let path = dir.join(name(index, log));
+        let copy = copy_name(index, log);
         match check(&vfs, &path, index, log) {
             Ok(reader) => return Ok(Some(CheckpointReader { skipped, ..reader })),
             Err(error @ CheckpointError::Corrupt { .. }) => skipped.push(error),
+            // No checksum covers the format, but a newer release would have written it to both files.
+            Err(CheckpointError::NewerFormat { path, .. }) if check(&vfs, &dir.join(&copy), index, log).is_ok() => {
+                skipped.push(CheckpointError::Corrupt { path, offset: 0 });
+            }
             Err(error) => return Err(error),
         }
-        let copy = copy_name(index, log);
         if !names.contains(&copy) {
             continue;
         }

@@ -6,6 +6,9 @@
 //! same technique for long data. The `crc-fast` crate is no substitute: on a Xeon without VPCLMULQDQ, it takes two to
 //! three times as long for 300 bytes to 2 KiB.
 
+/// The CRC-32C polynomial, reflected.
+pub(crate) const POLYNOMIAL: u32 = 0x82f6_3b78;
+
 /// Returns the CRC-32C of `data`.
 #[inline]
 pub fn crc32c(data: &[u8]) -> u32 {
@@ -28,13 +31,13 @@ mod lanes {
     use std::arch::x86_64::{_mm_clmulepi64_si128, _mm_crc32_u8, _mm_crc32_u64, _mm_cvtsi32_si128, _mm_cvtsi128_si64};
     use std::ops::Range;
 
+    use super::POLYNOMIAL;
+
     const WORD: usize = 8;
     /// Maximum number of words in one lane.
     const WORDS_MAX: usize = 128;
     /// Input lengths for which this implementation is the fastest.
     pub(super) const LENGTHS: Range<usize> = 96..3 * WORD * WORDS_MAX + 1;
-    /// The CRC-32C polynomial, reflected.
-    const POLYNOMIAL: u32 = 0x82f6_3b78;
     /// `MOVES[n]` is the factor that advances a checksum over `n` zero words.
     const MOVES: [u32; 2 * WORDS_MAX + 1] = moves();
 

@@ -10,6 +10,7 @@ pub mod checkpoint;
 pub mod compression;
 pub mod crc;
 pub mod datadir;
+pub mod flip;
 pub mod revision;
 pub mod revlog;
 pub mod vfs;

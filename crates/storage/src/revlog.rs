@@ -62,7 +62,7 @@ pub use self::{
     record::{Location, RECORD_HEADER, Record},
     relocation::{Moved, Relocation},
     rewrite::{Allowance, IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RemoveJob, RewriteDone, RewritePlan},
-    salvage::{Salvaged, read_record, salvage_segment, scan_segment},
+    salvage::{Salvaged, read_record, salvage_segment, scan_segment, search_segment},
     segment::SegmentInfo,
     sync::SyncJob,
 };

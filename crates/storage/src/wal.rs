@@ -9,8 +9,8 @@
 //!    truncating there loses them silently. Every batch therefore records a *claim*: the position up to which the log
 //!    was known to be synced when the batch was written. Recovery considers all claims, including those in batches
 //!    after the corruption. Corruption below the highest claim fails startup with the file and offset; anything above
-//!    it is a torn tail, which is discarded and reported. No claim covers the last batch, so bit rot there looks like a
-//!    torn write. A cluster repairs that from the other members.
+//!    it is a torn tail, which is discarded and reported. No later write covers the last batch, so an idle or
+//!    closing log appends an empty one, its *seal* ([`Wal::seal`]).
 //! 2. *Stale data can reappear.* Segments are recycled and torn tails are overwritten, so old batches that look valid
 //!    may directly follow the end of the log. Each batch therefore carries its segment's unique sequence number, its
 //!    own offset, the *epoch*, and the checksum of the previous batch. Each open increments the epoch, in a batch that
@@ -63,12 +63,14 @@
 //! padding to a multiple of 8 follows.
 
 pub mod ballast;
+mod damage;
 mod format;
 mod inspect;
 mod prepare;
 mod reader;
 mod recover;
 mod recycle;
+mod seal;
 mod segment;
 mod stream;
 
@@ -83,18 +85,19 @@ use bytes::Bytes;
 use rustix::io::Errno;
 
 pub(crate) use self::format::SEGMENT_MAGIC;
-use self::{
-    format::{BATCH_HEADER_BYTES, BatchHeader, Encoded, FLAG_FIRST, FLAG_OPEN, Position, SegmentHeader, header_bytes},
-    reader::Map,
-    recover::{Access, Recovery},
-    segment::{Fill, Segment, Spare},
-    stream::StreamWriter,
-};
 pub use self::{
+    damage::FlippedBit,
     inspect::{WalContents, WalIdentity},
     prepare::{PrepareJob, Prepared},
     reader::WalReader,
     recycle::MAX_SPARES,
+};
+use self::{
+    format::{BATCH_HEADER_BYTES, BatchHeader, Encoded, FLAG_FIRST, FLAG_OPEN, Position, SegmentHeader, header_bytes},
+    reader::Map,
+    recover::{Access, Recovery, Scope},
+    segment::{Fill, Segment, Spare},
+    stream::StreamWriter,
 };
 use crate::compression::{Compression, Part};
 use crate::vfs::{Vfs, is_disk_full};
@@ -102,8 +105,8 @@ use crate::vfs::{Vfs, is_disk_full};
 /// Maximum size of a segment, and therefore of a batch. Offsets are 32 bits wide.
 pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
-/// Space at the end of each segment that is reserved for the batches written by `open`, so that a member can start 64
-/// times on a full disk.
+/// Space at the end of each segment that is reserved for a seal and the batches written by `open`, so that a member can
+/// start over 60 times on a full disk.
 const OPEN_RESERVE_BYTES: u64 = 4096;
 
 /// An entry of the Raft log.
@@ -154,6 +157,8 @@ enum Steps {
     One,
     /// Written now and synced later.
     Two,
+    /// Like `Two`, but the batch is not worth any ballast.
+    Optional,
 }
 
 /// An error from the write-ahead log. After any error except `NoSpace`, the log must not be used again.
@@ -280,6 +285,9 @@ pub struct Wal {
     next_sequence: u64,
     /// Everything before this position is durable.
     synced: Position,
+    /// The highest claim, and the end of the last batch that is not empty.
+    claimed: Position,
+    data_end: Position,
     /// Checksum of the last batch.
     last_crc: u32,
     /// Index of the last entry appended.
@@ -351,6 +359,8 @@ impl Wal {
             preparing: false,
             spares: Vec::new(),
             next_sequence: 2,
+            claimed: Position::default(),
+            data_end: Position::default(),
             last_crc: first.crc(),
             last_index: 0,
             last_state: None,
@@ -365,8 +375,21 @@ impl Wal {
     /// Opens the log in `dir`. On success, its entire contents are durable and no entry above `after`, the checkpoint's
     /// index, is missing. A log that fails validation is left unchanged.
     pub fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions, after: u64) -> Result<(Self, Recovered), WalError> {
-        let Recovery { metadata, salt, chain, strays, end, end_crc, epoch, synced, last_index, state, torn, map } =
-            recover::read(&*vfs, dir, after, Access::ReadWrite)?;
+        let Recovery {
+            metadata,
+            salt,
+            chain,
+            strays,
+            end,
+            end_crc,
+            epoch,
+            synced,
+            data_end,
+            last_index,
+            state,
+            torn,
+            map,
+        } = recover::read(&*vfs, dir, after, Access::ReadWrite, Scope::Whole)?;
         check_options(&options, &metadata);
         // Include the spares: releasing a segment with the same number would overwrite one.
         let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
@@ -385,6 +408,8 @@ impl Wal {
             spares: Vec::new(),
             next_sequence,
             synced,
+            claimed: synced,
+            data_end,
             last_crc: end_crc,
             last_index,
             last_state: state.clone(),
@@ -458,6 +483,7 @@ impl Wal {
             self.compression.count(Part::Wal, written + data_bytes - stored_bytes, written);
         }
         self.last_index = last;
+        self.data_end = Position { offset: encoded.end(), ..at };
         if let Some(index) = batch.restart {
             // Entries above the restart index are invalid, so they must not keep a segment from being released.
             self.segments.iter_mut().for_each(|segment| segment.highest_index = segment.highest_index.min(index));
@@ -668,7 +694,7 @@ impl Wal {
             }
         };
         let sequence = active.sequence;
-        if !synced && let Err(error) = self.overwrite(&batch.slices(), at) {
+        if !synced && let Err(error) = self.overwrite(&batch.slices(), at, steps) {
             let (active, is_full) = (self.active(), is_disk_full(&error));
             let error = WalError::io("write", &active.path)(error);
             // Erase the header if it was written, so that the next open does not find the rejected batch.
@@ -683,6 +709,7 @@ impl Wal {
                 error => error,
             });
         }
+        self.claimed = self.synced;
         if synced {
             self.synced = Position { sequence, offset: batch.end() };
         }
@@ -692,11 +719,14 @@ impl Wal {
     }
 
     /// Writes to the active segment, freeing ballast if that needs space.
-    fn overwrite(&mut self, data: &[&[u8]], at: u64) -> io::Result<()> {
+    fn overwrite(&mut self, data: &[&[u8]], at: u64, steps: Steps) -> io::Result<()> {
         loop {
             let written = self.active().file.write_at(data, at);
             let is_full = written.as_ref().is_err_and(is_disk_full);
-            if !is_full || !self.ballast.free(&*self.vfs, &self.dir, self.options.segment_bytes) {
+            if !is_full
+                || steps == Steps::Optional
+                || !self.ballast.free(&*self.vfs, &self.dir, self.options.segment_bytes)
+            {
                 return written;
             }
         }
@@ -719,10 +749,9 @@ impl Wal {
         if written.as_ref().is_err_and(is_disk_full) {
             // On a copy-on-write file system, each sync frees the blocks that its piece has replaced.
             let piece = (self.options.segment_bytes / 32) as usize;
-            written = bytes
-                .chunks(piece)
-                .zip((from..).step_by(piece))
-                .try_for_each(|(bytes, at)| self.overwrite(&[bytes], at).and_then(|()| self.active().file.sync_data()));
+            written = bytes.chunks(piece).zip((from..).step_by(piece)).try_for_each(|(bytes, at)| {
+                self.overwrite(&[bytes], at, Steps::Two).and_then(|()| self.active().file.sync_data())
+            });
         }
         written.map_err(WalError::io("write", &self.active().path))
     }
@@ -750,5 +779,7 @@ fn check_options(options: &WalOptions, metadata: &Bytes) {
 mod compression_tests;
 #[cfg(test)]
 mod crash_tests;
+#[cfg(test)]
+mod damage_tests;
 #[cfg(test)]
 mod tests;

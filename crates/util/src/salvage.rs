@@ -39,7 +39,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     };
     let member = input::member_of(dir).map_err(Exit::error)?;
     let salvaged = salvage::salvage(&RealVfs, member.as_deref().unwrap_or(dir), options).map_err(Exit::error)?;
-    for problem in salvaged.problems.iter().map(String::as_str).chain(salvaged.doubt) {
+    for problem in salvaged.corruption.iter().chain(&salvaged.problems).map(String::as_str).chain(salvaged.doubt) {
         log::line("warn", None, problem, &[]);
     }
     save(&salvaged, file).map_err(Exit::error)?;

@@ -44,6 +44,8 @@ pub(crate) enum Thread {
     Log,
     /// The log retries a write after the disk was full.
     LogRetry,
+    /// The log may be due for its seal.
+    LogSeal,
     /// The running job completes.
     Job,
     /// The running read completes.

@@ -327,6 +327,7 @@ impl Host {
         self.process =
             Some(Box::new(Process::new(opened, vfs, (self.index, self.starts), self.now(core), &options, core)));
         self.wake_node(core);
+        self.schedule_seal(core);
         self.schedule(0, Thread::Publish, core);
         for frontend in 0..core.options.frontends {
             self.schedule(0, Thread::FrontendTick(frontend as u16), core);
@@ -490,6 +491,7 @@ impl Host {
             Thread::Publish => self.publish_tick(core),
             Thread::Log => self.log_synced(core),
             Thread::LogRetry => self.log_retry(core),
+            Thread::LogSeal => self.log_seal(core),
             Thread::Job => self.job_ends(core),
             Thread::Read => self.read_ends(core),
             Thread::Apply => self.apply_ends(core),

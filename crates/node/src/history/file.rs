@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cetera_storage::crc::crc32c;
+use cetera_storage::flip::parse_corrected;
 use cetera_storage::vfs::{Vfs, read_file, remove_if_present, replace_file};
 
 use super::History;
@@ -83,10 +84,19 @@ impl HistoryFile {
 
 /// Returns whether `dir` has a history file which says that etcd started the log.
 pub(crate) fn is_from_etcd(vfs: &dyn Vfs, dir: &Path) -> io::Result<bool> {
-    Ok(read_file(vfs, &dir.join(NAME))?.as_deref().and_then(parse).is_some_and(History::is_from_etcd))
+    Ok(peek(vfs, dir)?.is_some_and(History::is_from_etcd))
+}
+
+/// Returns the history in `dir`, unless its file is missing or corrupt.
+pub(crate) fn peek(vfs: &dyn Vfs, dir: &Path) -> io::Result<Option<History>> {
+    Ok(read_file(vfs, &dir.join(NAME))?.as_deref().and_then(parse))
 }
 
 fn parse(bytes: &[u8]) -> Option<History> {
+    parse_intact(bytes).or_else(|| parse_corrected(bytes, parse_intact))
+}
+
+fn parse_intact(bytes: &[u8]) -> Option<History> {
     let text = String::from_utf8_lossy(bytes);
     let text = text.trim_start_matches('\u{feff}').trim();
     text.split(' ').next().and_then(History::parse).filter(|it| line(*it).trim() == text)

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use cetera_mvcc::KeyValueRef;
 use cetera_proto::etcdserverpb::Metadata;
 use cetera_storage::datadir::{self, DataDir};
+use cetera_storage::flip::parse_corrected;
 use cetera_storage::revlog::{is_segment_name, scan_segment};
 use cetera_storage::vfs::{Vfs, list_if_present, read_file, remove_if_present, replace_file};
 use cetera_storage::wal::Wal;
@@ -65,7 +66,7 @@ pub(crate) fn check_member(vfs: &dyn Vfs, dir: &Path, member: &Path, wal_dir: &P
         Err(format!("data directory {}: {problem}; nothing was changed. {fix}", dir.display()))
     };
     let wal = wal_dir.display();
-    let binding = read_binding(vfs, member)?;
+    let binding = read_binding(vfs, member, wal_dir)?;
     let Some(log) = log_id(vfs, wal_dir)? else {
         if binding.is_none() && !holds_state(vfs, member)? {
             return Ok(());
@@ -134,7 +135,7 @@ pub fn is_unused_restore(vfs: &dyn Vfs, wal_dir: &Path) -> bool {
 /// Returns whether the data directory `dir` has had a log: it names one, or it holds state.
 pub fn had_log(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
     let member = dir.join("member");
-    Ok(read_binding(vfs, &member)?.is_some() || holds_state(vfs, &member)?)
+    Ok(read_binding(vfs, &member, &member.join("wal"))?.is_some() || holds_state(vfs, &member)?)
 }
 
 /// Checks and locks the data directory `dir` and its log.
@@ -188,7 +189,7 @@ pub fn bind_log(
 ) -> Result<(), String> {
     let (member, wal_dir) = (dir.join("member"), wal_dir.to_owned());
     let log = log_id(vfs, &wal_dir)?.ok_or_else(|| failed(&wal_dir, &io::ErrorKind::NotFound.into()))?;
-    let starts = read_binding(vfs, &member)?.map_or(0, |binding| binding.stamps[1][0]);
+    let starts = read_binding(vfs, &member, &wal_dir)?.map_or(0, |binding| binding.stamps[1][0]);
     let new = [starts.saturating_add(1), nonce];
     let old = read_owner(vfs, &wal_dir)?.map_or(new, |owner| owner.stamp);
     let binding = |old: Stamp| encode(&[&log[..], &[epoch.into()], &old, &new].concat());
@@ -253,10 +254,15 @@ fn lacks_first_write(vfs: &dyn Vfs, member: &Path, wal_dir: &Path) -> Result<boo
     Ok(!wanted.is_empty())
 }
 
-fn read_binding(vfs: &dyn Vfs, member: &Path) -> Result<Option<Binding>, String> {
+/// Reads `wal-id`. A flipped bit is corrected if the result names the log in `wal_dir` and its current stamp.
+fn read_binding(vfs: &dyn Vfs, member: &Path, wal_dir: &Path) -> Result<Option<Binding>, String> {
     let path = member.join(WAL_ID_FILE);
     let Some(bytes) = read_file(vfs, &path).map_err(|error| failed(&path, &error))? else { return Ok(None) };
-    let [salt, member, cluster, epoch, a, b, c, d] = decode(&bytes).ok_or_else(|| {
+    let corrected = || {
+        let (log, stamp) = (log_id(vfs, wal_dir).ok()??, read_owner(vfs, wal_dir).ok()??.stamp);
+        parse_corrected(&bytes, |line| decode::<8>(line).filter(|it| it[..3] == log && it[4..] == stamp.repeat(2)))
+    };
+    let [salt, member, cluster, epoch, a, b, c, d] = decode(&bytes).or_else(corrected).ok_or_else(|| {
         format!(
             "{} is corrupt; nothing was changed. If the write-ahead log is known to belong to this data directory, delete \
              this file and member/wal/{OWNER_FILE}",

@@ -8,9 +8,10 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use cetera_mvcc::KeyValueRef;
 use cetera_state::State;
 use cetera_storage::revision::Revision;
-use cetera_storage::revlog::{Location, Record, Salvaged, read_record, salvage_segment};
+use cetera_storage::revlog::{Location, Record, Salvaged, read_record, salvage_segment, search_segment};
 
 use super::source::{Source, failed};
 use super::text;
@@ -36,14 +37,16 @@ impl LaterRecord {
 }
 
 /// Finds the intact records above revision `after`, in order. Also describes those that depend on a corrupt record.
+/// Set `is_only_copy` if the write-ahead log cannot supply them; see [`search_segment`].
 pub(super) fn find(
     source: &Source,
     after: i64,
+    is_only_copy: bool,
     problems: &mut Vec<String>,
 ) -> (Vec<LaterRecord>, BTreeMap<Revision, String>) {
     let (mut records, mut dependents) = (Vec::new(), BTreeMap::new());
     for (segment, stored) in source.segments.iter().enumerate() {
-        let scanned = salvage_segment(stored.file.as_ref(), |found| match found {
+        let each = |found: Salvaged<'_>| match found {
             Salvaged::Record(Record { revision, .. }, location) if revision.main > after => {
                 records.push(LaterRecord { revision, segment, location });
             }
@@ -56,7 +59,9 @@ pub(super) fn find(
                 dependents.insert(revision, problem);
             }
             _ => {}
-        });
+        };
+        let file = stored.file.as_ref();
+        let scanned = if is_only_copy { search_segment(file, each) } else { salvage_segment(file, each) };
         match scanned {
             Ok(None) => {}
             Ok(Some(offset)) => problems.push(format!(
@@ -71,6 +76,27 @@ pub(super) fn find(
     records.dedup_by_key(|record| record.revision);
     dependents.retain(|revision, _| records.binary_search_by_key(revision, |record| record.revision).is_err());
     (records, dependents)
+}
+
+/// Names the keys that have more puts in the entries after `applied` than in `later`, which stands in for them.
+pub(super) fn name_unmatched(source: &Source, applied: u64, later: &[LaterRecord], problems: &mut Vec<String>) {
+    let Ok(wal) = &source.wal else { return };
+    let mut puts = BTreeMap::<Vec<u8>, i64>::new();
+    let indexes = applied + 1..=source.applied.unwrap_or(u64::MAX);
+    wal.each_put(indexes, &mut |put| *puts.entry(put.key.to_vec()).or_default() += 1);
+    for record in later {
+        _ = record.read(source, |record| {
+            let pair = KeyValueRef::decode(record.payload).filter(|_| !record.tombstone);
+            if let Some(count) = pair.and_then(|pair| puts.get_mut(pair.key)) {
+                *count -= 1;
+            }
+        });
+    }
+    problems.extend(
+        puts.iter()
+            .filter(|(_, count)| **count > 0)
+            .map(|(key, _)| format!("key \"{}\" may lack a write that could not be replayed", key.escape_ascii())),
+    );
 }
 
 /// How the records of a replay relate to those in the files.

@@ -4,12 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cetera_state::EMPTY_ORIGIN;
 use cetera_storage::checkpoint;
 use cetera_storage::datadir::{self, DataDirError, LOCK_FILE};
 use cetera_storage::revlog::is_segment_name;
 use cetera_storage::vfs::{File, Lock, OverlayVfs, Vfs, list_if_present, read_file};
-use cetera_storage::wal::{Wal, WalContents};
 
+use super::log::Log;
 use crate::evidence::{self, APPLIED_FILE};
 use crate::history;
 use crate::recovery::ownership;
@@ -21,13 +22,15 @@ pub(super) struct Source {
     checkpoints: Vec<NamedFile>,
     pub(super) segments: Vec<Segment>,
     /// The write-ahead log, or why it cannot be used.
-    pub(super) wal: Result<WalContents, String>,
+    pub(super) wal: Result<Log, String>,
     /// The applied index of a quarantined state.
     pub(super) applied: Option<u64>,
     /// Whether a stopped member had marked this state as wrong.
     pub(super) is_fenced: bool,
     /// Whether etcd started the log.
     pub(super) is_from_etcd: bool,
+    /// Whether this state is known to be the result of applying the log to an empty one.
+    pub(super) began_empty: bool,
     /// Keep a server from starting on the data directory or its log.
     _locks: Vec<Box<dyn Lock>>,
 }
@@ -82,16 +85,18 @@ impl Source {
         let checkpoint_dir = member.join("checkpoint");
         let (checkpoints, log) = open_checkpoints(vfs, &checkpoint_dir)?;
         let log = log.unwrap_or(0);
+        let history = history::file::peek(vfs, member).map_err(|error| failed(member, &error))?.unwrap_or_default();
         Ok(Self {
             segments: open_segments(vfs, &member.join(datadir::log_name(log)), "")?,
-            wal: read_wal(vfs, &wal_dir)
+            wal: Log::read(vfs, &wal_dir)
                 .and_then(|wal| ownership::check_member(vfs, dir, member, &wal_dir).map(|()| wal))
                 .map_err(|error| format!("{error} (if the log was moved, pass --wal-dir to `snapshot salvage`)")),
             checkpoint_dir,
             checkpoints,
             applied: None,
             is_fenced: evidence::marked(vfs, member).map_err(|error| failed(member, &error))?.contains(&log),
-            is_from_etcd: history::file::is_from_etcd(vfs, member).map_err(|error| failed(member, &error))?,
+            is_from_etcd: history.is_from_etcd(),
+            began_empty: log == 0 && history.origin == EMPTY_ORIGIN,
             _locks: locks,
         })
     }
@@ -110,10 +115,11 @@ impl Source {
             checkpoint_dir: dir.to_owned(),
             checkpoints,
             segments: open_segments(vfs, dir, &format!("{log_name}-"))?,
-            wal: read_wal(vfs, dir),
+            wal: Log::read(vfs, dir),
             applied: String::from_utf8_lossy(&applied).trim().parse().ok(),
             is_fenced: false,
             is_from_etcd: history::file::is_from_etcd(vfs, dir).map_err(|error| failed(dir, &error))?,
+            began_empty: false,
             _locks: Vec::new(),
         })
     }
@@ -158,13 +164,6 @@ fn open_segments(vfs: &dyn Vfs, dir: &Path, prefix: &str) -> Result<Vec<Segment>
         }
     }
     Ok(segments)
-}
-
-fn read_wal(vfs: &dyn Vfs, dir: &Path) -> Result<WalContents, String> {
-    match Wal::exists(vfs, dir) {
-        Ok(false) => Err(format!("there is no write-ahead log in {}", dir.display())),
-        exists => exists.and_then(|_| Wal::inspect(vfs, dir)).map_err(|error| error.to_string()),
-    }
 }
 
 fn open(vfs: &dyn Vfs, path: &Path) -> Result<Arc<dyn File>, String> {

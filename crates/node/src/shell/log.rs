@@ -4,6 +4,9 @@
 //! If the disk is full, a write waits for space. Its entries may have been proposed elsewhere, and a member that
 //! rejected them would stop responding.
 //!
+//! An idle log is [sealed](Wal::seal) in two steps. Writing the seal covers a crash of the process, and the next
+//! write's fsync includes it. Only a log that stays idle syncs it separately, which covers a power loss.
+//!
 //! Invariant: any other failure is permanent. A failed fsync is never retried and no later write is attempted, because
 //! the log would have a hole. The member stops acknowledging entries and voting.
 
@@ -27,6 +30,11 @@ const BUSY_SEGMENT_MS: u64 = 4_000;
 const SPARES_MAX: usize = 32;
 /// Queued writes up to this total size become one batch, which the file can append and sync in one operation.
 const MERGED_BYTES_MAX: u64 = 120 << 10;
+/// The idle time before the seal is written.
+const SEAL_WRITE_MS: u64 = 300;
+/// The further idle time before it is synced. The sum avoids whole seconds, at which periodic writes would meet the
+/// sync, and outlasts the election after a leader's failure.
+const SEAL_SYNC_MS: u64 = 2_300;
 
 /// The write-ahead log, used by one thread at a time. Other threads wait for it or use [`LogSpace`].
 pub struct LogWriter {
@@ -45,6 +53,14 @@ pub struct LogWriter {
     unhurried_segments: usize,
     /// The recent maximum of that count. As many segments are kept for reuse, which saves filling new ones with zeros.
     spares: usize,
+    /// The next step in sealing the log, and when it is due.
+    seal: Option<(SealStep, u64)>,
+}
+
+#[derive(Copy, Clone)]
+enum SealStep {
+    Write,
+    Sync,
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -95,6 +111,7 @@ impl LogWriter {
             busy_until_ms: 0,
             unhurried_segments: 0,
             spares: 0,
+            seal: Some((SealStep::Write, 0)),
         };
         (writer, space)
     }
@@ -108,7 +125,7 @@ impl LogWriter {
     /// Runs the first half of [`LogWriter::write`]. Nothing counts as durable until [`LogWriter::sync`], which must
     /// follow with the same `writes`.
     pub fn append(&mut self, writes: &VecDeque<WalWrite>, steps: DiskSteps) -> Appended {
-        let syncs = self.sync && !is_injected(Bug::NoSync);
+        let syncs = self.syncs();
         let in_one_step = steps == DiskSteps::One && syncs && writes.iter().any(|write| write.must_sync);
         let mut appended = Appended { count: 0, must_sync: false, error: None };
         if self.failed {
@@ -168,8 +185,39 @@ impl LogWriter {
             writes.clear();
             return Written { event: Some(Event::LogFailed), prepare, synced: false, error };
         }
+        self.seal = Some((SealStep::Write, now_ms + SEAL_WRITE_MS));
         let event = writes.drain(..count).last().map(|write| Event::Persisted(write.number));
         Written { event, prepare, synced: must_sync, error }
+    }
+
+    fn syncs(&self) -> bool {
+        self.sync && !self.failed && !is_injected(Bug::NoSync)
+    }
+
+    /// Returns when to call [`LogWriter::seal`] if no write comes first, or `None` if nothing is left to do.
+    pub fn seal_due_ms(&self) -> Option<u64> {
+        self.seal.filter(|_| self.syncs()).map(|(_, due_ms)| due_ms)
+    }
+
+    /// Takes the next step in sealing the log, if it is due. No write may be in progress. Only a failure has an event.
+    pub fn seal(&mut self, space: &LogSpace, now_ms: u64) -> Written {
+        let sealed;
+        (sealed, self.seal) = match self.seal.filter(|(_, due_ms)| self.syncs() && *due_ms <= now_ms) {
+            Some((SealStep::Write, _)) => (self.wal.seal(), Some((SealStep::Sync, now_ms + SEAL_SYNC_MS))),
+            Some((SealStep::Sync, _)) => (self.wal.seal_synced(), None),
+            None => return Written::default(),
+        };
+        self.note(space);
+        self.failed = sealed.is_err();
+        Written { event: self.failed.then_some(Event::LogFailed), error: sealed.err(), ..Written::default() }
+    }
+
+    /// Seals the log after its last write.
+    ///
+    /// # Errors
+    /// The seal may be missing. Earlier writes are unaffected.
+    pub fn close(&mut self) -> Result<(), WalError> {
+        if self.syncs() { self.wal.seal_synced() } else { Ok(()) }
     }
 
     fn prepare_job(&mut self, now_ms: u64) -> Option<PrepareJob> {

@@ -432,3 +432,28 @@ fn a_busy_log_defers_proposals_but_no_other_event() {
     inbox.take(&mut events);
     assert!(matches!(events[..], [Event::Propose(_), Event::Read(_)]) && inbox.is_empty());
 }
+
+#[test]
+fn an_idle_log_is_sealed_first_without_a_sync_and_then_left_alone() {
+    let is_sealed = |disk: &MemoryVfs| Wal::unsealed(disk, Path::new("/wal")).unwrap().is_empty();
+    let disk = MemoryVfs::new();
+    let (mut log, space, mut writes) = small_log(&disk);
+    disk.sync_dir(Path::new("/")).unwrap();
+    let next_step = |log: &mut LogWriter| log.seal(&space, log.seal_due_ms().unwrap()).event;
+    log.write(&mut writes(1), &space, 1_000);
+    assert!(log.seal(&space, 1_001).event.is_none() && !is_sealed(&disk));
+    disk.fail(Fault::always(Op::Sync, FaultError::Eio));
+    assert!(next_step(&mut log).is_none() && is_sealed(&disk));
+    disk.clear_faults();
+    assert!(next_step(&mut log).is_none() && log.seal_due_ms().is_none());
+    assert!((0..8).all(|seed| is_sealed(&disk.crash(seed))));
+
+    log.write(&mut writes(1), &space, 9_000);
+    log.close().unwrap();
+    assert!((0..8).all(|seed| is_sealed(&disk.crash(seed))));
+
+    log.write(&mut writes(1), &space, 9_000);
+    disk.fail(Fault::once(Op::Sync, FaultError::Enospc));
+    assert!(next_step(&mut log).is_none() && matches!(next_step(&mut log), Some(Event::LogFailed)));
+    assert!(log.has_failed_for_space() && log.seal_due_ms().is_none());
+}

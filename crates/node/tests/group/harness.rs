@@ -107,8 +107,11 @@ pub(crate) struct Cluster {
     pub(crate) spoiled: usize,
     /// Chunks of snapshots that were delivered.
     pub(crate) chunks: u64,
+    /// Checkpoints release no part of the write-ahead log.
+    pub(crate) keeps_wal: bool,
     /// As the flags say, for members that start from now on.
     pub(crate) pre_vote: bool,
+    pub(crate) compression: bool,
     pub(crate) yields_on_stall: bool,
     pub(crate) backlog_bytes: usize,
     pub(crate) retention_minimums: cetera_node::Minimums,
@@ -184,7 +187,9 @@ impl Cluster {
             spoiled: 0,
             break_after: None,
             chunks: 0,
+            keeps_wal: false,
             pre_vote: true,
+            compression: false,
             yields_on_stall: true,
             backlog_bytes: Start::default().backlog_bytes,
             retention_minimums: Start::default().retention_minimums,
@@ -234,6 +239,7 @@ impl Cluster {
             leader_priority: self.hosts[at].priority,
             duties: self.hosts[at].duties,
             pre_vote: self.pre_vote,
+            compression: self.compression,
             yields_on_stall: self.yields_on_stall,
             backlog_bytes: self.backlog_bytes,
             retention_minimums: self.retention_minimums,
@@ -310,6 +316,12 @@ impl Cluster {
         at
     }
 
+    /// Stops a member and seals its log, as the server does.
+    pub(crate) fn stop(&mut self, at: usize) {
+        self.step(at, vec![Event::Stop]);
+        self.hosts[at].life.take().expect("the member runs").wal.seal_synced().expect("the disk works");
+    }
+
     /// Power is lost: what was not synced goes with it.
     pub(crate) fn crash(&mut self, at: usize) {
         let host = &mut self.hosts[at];
@@ -365,7 +377,7 @@ impl Cluster {
             let effects = life.node.step(&mut events).map_err(|error| error.to_string())?;
             let Effects { wal, messages, snapshots, events: batch, replies, jobs, release_wal, wake_ms, .. } = effects;
             host.wake_ms = wake_ms;
-            if let Some(through) = release_wal {
+            if let Some(through) = release_wal.filter(|_| !self.keeps_wal) {
                 life.wal.release(through).map_err(|error| error.to_string())?;
             }
             for write in &wal {

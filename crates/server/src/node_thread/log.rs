@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::event::{Event, WalWrite};
-use cetera_node::shell::{DISK_FULL_RETRY, LogSpace, LogWriter, put_back, write_bytes};
+use cetera_node::shell::{DISK_FULL_RETRY, LogSpace, LogWriter, Written, put_back, write_bytes};
 use cetera_storage::vfs::background::DISK;
 use cetera_storage::wal::{Prepared, Wal};
 
@@ -27,6 +27,8 @@ use crate::requests::slow::{self, Activity};
 const PREPARE_PAUSE: Duration = Duration::from_millis(8);
 /// Interval for testing a disk on which the log failed for lack of space.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest that a stopping member waits for its log, whose disk may hang.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Log {
     /// Held during writes and fsyncs.
@@ -47,6 +49,9 @@ pub(super) struct Log {
     pub(super) can_reopen: AtomicBool,
     /// Tells the log thread to exit. Set under the `queue` lock.
     ended: AtomicBool,
+    /// Whether the log thread has finished.
+    is_closed: Mutex<bool>,
+    closed: Condvar,
 }
 
 impl Log {
@@ -65,16 +70,28 @@ impl Log {
             probe_at: Mutex::new(Instant::now()),
             can_reopen: AtomicBool::new(false),
             ended: AtomicBool::new(false),
+            is_closed: Mutex::new(false),
+            closed: Condvar::new(),
         }
     }
 
     /// Stops the jobs thread and the log thread, which first writes its queue unless the disk is full.
     pub(super) fn end(&self) {
+        self.end_writes();
+        let _ = self.prepare.send(ShellJob::End);
+    }
+
+    /// Stops only the log thread, and waits until it has sealed the log.
+    pub(super) fn close(&self) {
+        self.end_writes();
+        drop(self.closed.wait_timeout_while(lock(&self.is_closed), CLOSE_TIMEOUT, |is_closed| !*is_closed));
+    }
+
+    fn end_writes(&self) {
         let queue = lock(&self.queue);
         self.ended.store(true, Ordering::Release);
         drop(queue);
         self.wake.notify_one();
-        let _ = self.prepare.send(ShellJob::End);
     }
 
     pub(super) fn enqueue(&self, writes: VecDeque<WalWrite>) {
@@ -125,6 +142,11 @@ impl Log {
             METRICS.wal_synced(took);
             slow::record(Activity::Sync, took);
         }
+        self.follow_up(written)
+    }
+
+    /// Starts the job and logs the error of a write, and returns its event.
+    fn follow_up(&self, written: Written) -> Option<Event> {
         if let Some(job) = written.prepare {
             // If the jobs thread has exited, the log creates segments itself.
             let _ = self.prepare.send(ShellJob::Prepare(job));
@@ -136,6 +158,24 @@ impl Log {
             );
         }
         written.event
+    }
+
+    /// Seals the idle log, and returns when to do so next.
+    fn seal(&self, node: &NodeHandle) -> Option<u64> {
+        let mut writer = lock(&self.writer);
+        let failure = self.follow_up(writer.seal(&self.space, clock::now_ms()));
+        let (due_ms, needs_space) = (writer.seal_due_ms(), writer.has_failed_for_space());
+        drop(writer);
+        match failure {
+            Some(event) if needs_space => {
+                node.send(Event::LogAwaitsSpace);
+                node.send(event);
+                self.await_space();
+            }
+            Some(event) => node.send(event),
+            None => {}
+        }
+        due_ms
     }
 
     /// Waits until the disk has space or the log ends. The node, whose log has failed, serves reads in the meantime.
@@ -177,6 +217,16 @@ impl Log {
 
     /// Writes the queue until the log ends, and passes each result to the node.
     pub(super) fn run(&self, node: &NodeHandle) {
+        self.write_queue(node);
+        if let Err(error) = lock(&self.writer).close() {
+            log::warning!("failed to mark the end of the write-ahead log", "error" = log::Shown(error));
+        }
+        *lock(&self.is_closed) = true;
+        self.closed.notify_all();
+    }
+
+    fn write_queue(&self, node: &NodeHandle) {
+        let mut seal_due_ms = lock(&self.writer).seal_due_ms();
         let (mut full, mut is_busy, mut written_at) = (false, false, Instant::now());
         loop {
             if is_busy && lock(&self.queue).is_empty() {
@@ -188,8 +238,17 @@ impl Log {
                 if self.ended.load(Ordering::Acquire) {
                     return;
                 }
-                if self.wake.wait_timeout(queue, TRIM_INTERVAL).is_ok_and(|(_, wait)| wait.timed_out()) {
-                    trim_thread();
+                match seal_due_ms.map(|due_ms| due_ms.saturating_sub(clock::now_ms())) {
+                    Some(0) => {
+                        drop(queue);
+                        seal_due_ms = self.seal(node);
+                    }
+                    Some(wait_ms) => drop(self.wake.wait_timeout(queue, Duration::from_millis(wait_ms))),
+                    None => {
+                        if self.wake.wait_timeout(queue, TRIM_INTERVAL).is_ok_and(|(_, wait)| wait.timed_out()) {
+                            trim_thread();
+                        }
+                    }
                 }
                 continue;
             }
@@ -205,7 +264,7 @@ impl Log {
             let bytes: u64 = writes.iter().map(write_bytes).sum();
             let saved = writer.saved_bytes();
             let event = self.write(&mut writer, &mut writes);
-            written_at = Instant::now();
+            (written_at, seal_due_ms) = (Instant::now(), writer.seal_due_ms());
             let left: u64 = writes.iter().map(write_bytes).sum();
             self.space.done(bytes - left);
             METRICS.wal_written((bytes - left).saturating_sub(writer.saved_bytes() - saved));

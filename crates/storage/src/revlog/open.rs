@@ -30,6 +30,26 @@ pub(crate) fn open(
     options: RevLogOptions,
     manifest: &LogManifest,
 ) -> Result<RevLog, LogError> {
+    let log = load(vfs, dir, options, manifest, true)?;
+    // Remove files only after all listed segments have opened, so that a failed open removes nothing.
+    remove_unnamed(&*log.vfs, dir, manifest)?;
+    Ok(log)
+}
+
+impl RevLog {
+    /// Like [`RevLog::open`], but keeps the records after the manifest's end. The log must only be read.
+    pub fn inspect(vfs: Arc<dyn Vfs>, dir: &Path, manifest: &LogManifest) -> Result<RevLog, LogError> {
+        load(vfs, dir, RevLogOptions::default(), manifest, false)
+    }
+}
+
+fn load(
+    vfs: Arc<dyn Vfs>,
+    dir: &Path,
+    options: RevLogOptions,
+    manifest: &LogManifest,
+    truncates: bool,
+) -> Result<RevLog, LogError> {
     assert!(
         options.segment_bytes > SEGMENT_HEADER + RECORD_HEADER as u64 && options.segment_bytes <= 1 << 30,
         "invalid segment size: {} bytes",
@@ -38,11 +58,9 @@ pub(crate) fn open(
     manifest.check()?;
     let mut segments = Vec::with_capacity(manifest.segments.len());
     for (at, info) in manifest.segments.iter().enumerate() {
-        let active = (at + 1 == manifest.segments.len()).then_some(options.segment_bytes);
+        let active = (truncates && at + 1 == manifest.segments.len()).then_some(options.segment_bytes);
         segments.push(Arc::new(Segment::open(&*vfs, dir, info, active)?));
     }
-    // Remove files only after all listed segments have opened, so that a failed open removes nothing.
-    remove_unnamed(&*vfs, dir, manifest)?;
     let active = segments.last().map(|last| Active { id: last.id, position: last.end(), limit: last.length });
     let last = manifest.last().unwrap_or_default();
     Ok(RevLog {

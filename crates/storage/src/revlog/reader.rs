@@ -94,6 +94,7 @@ impl LogReader {
     /// Verifies the checksums of at least the newest `budget` stored bytes, without decoding them. Returns the number
     /// of bytes read.
     pub fn verify(&self, budget: u64) -> Result<u64, LogError> {
+        self.table.segments.iter().try_for_each(|segment| segment.check_header())?;
         let mut checked = 0;
         for (age, segment) in self.table.segments.iter().rev().enumerate() {
             if checked >= budget {
@@ -110,6 +111,7 @@ impl LogReader {
     /// Verifies every record, and that every compressed one decodes to the payload that was appended.
     pub fn verify_decoded(&self) -> Result<(), LogError> {
         self.table.segments.iter().try_for_each(|segment| {
+            segment.check_header()?;
             segment
                 .walk(SEGMENT_HEADER, segment.end(), |_, _| ControlFlow::Continue(()))
                 .map(|_| segment.release_pages())

@@ -4,8 +4,8 @@
 //! little-endian. The checksum covers everything that follows it. The body is the payload, unless it is compressed.
 
 use super::compressed::Compressed;
-use crate::crc;
 use crate::revision::Revision;
+use crate::{crc, flip};
 
 /// Length of a record's header, in bytes.
 pub const RECORD_HEADER: usize = 20;
@@ -155,10 +155,27 @@ pub(crate) fn parse(bytes: &[u8]) -> Parsed<'_> {
     }
     let tombstone = u32_at(bytes, 16) & TOMBSTONE != 0;
     let body = &bytes[RECORD_HEADER..size];
-    if u32_at(bytes, 4) & COMPRESSED != 0 {
+    if is_compressed(bytes) {
         return Compressed::parse(revision, body).filter(|_| !tombstone).map_or(Parsed::Bad, Parsed::Compressed);
     }
     Parsed::Record(Record { revision, tombstone, payload: body })
+}
+
+/// Returns the corrupt record that starts `bytes` with one flipped bit corrected, if that makes it intact.
+pub(super) fn corrected(bytes: &[u8]) -> Option<Vec<u8>> {
+    let end = RECORD_HEADER + peek(bytes.get(..RECORD_HEADER)?).0;
+    let mut bytes = bytes[..bytes.len().min(flip::BYTES_MAX)].to_vec();
+    let suspect = bytes.get(4..end).and_then(|covered| flip::suspect(end, crc::crc32c(covered) ^ u32_at(&bytes, 0)));
+    flip::correct(&mut bytes, 8, suspect, is_intact).map(|_| bytes)
+}
+
+#[inline]
+pub(super) fn is_compressed(header: &[u8]) -> bool {
+    u32_at(header, 4) & COMPRESSED != 0
+}
+
+pub(super) fn is_intact(bytes: &[u8]) -> bool {
+    matches!(parse(bytes), Parsed::Record(_) | Parsed::Compressed(_))
 }
 
 #[inline]

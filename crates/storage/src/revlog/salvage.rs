@@ -1,20 +1,20 @@
-//! Reads the records of a segment file without a manifest.
+//! Reads the records of a segment file without a manifest, and substitutes other copies for corrupt records.
 
 use std::io;
 
 use super::{
-    Location, RECORD_HEADER, Record,
-    compressed::{Contents, Fault},
+    Location, RECORD_HEADER, Record, RevLog,
+    compressed::{BODY_HEADER, Contents, Fault, split_key},
     record::{self, Parsed},
     segment::SEGMENT_HEADER,
 };
-use crate::{revision::Revision, vfs::File};
+use crate::{crc::crc32c, revision::Revision, vfs::File};
 
-/// A record whose stored bytes are intact.
+/// A record that was found in a segment.
 pub enum Salvaged<'a> {
     /// The location's segment ID is 0.
     Record(Record<'a>, Location),
-    /// A compressed put that cannot be decoded because of the corruption at `offset`, which is normally in its frame.
+    /// A change that cannot be read because of the corruption at `offset`, which is in its record or its frame.
     Undecodable { revision: Revision, key: &'a [u8], offset: u64 },
 }
 
@@ -40,16 +40,54 @@ pub fn read_record<R>(file: &dyn File, location: Location, f: impl FnOnce(Record
 ///
 /// A corrupt record is skipped using its length field. If that is corrupt too, the rest of the file is not read:
 /// searching for the next record could mistake a client's value for one.
-pub fn salvage_segment(file: &dyn File, mut each: impl FnMut(Salvaged<'_>)) -> io::Result<Option<u64>> {
+pub fn salvage_segment(file: &dyn File, each: impl FnMut(Salvaged<'_>)) -> io::Result<Option<u64>> {
+    walk(file, false, each)
+}
+
+/// Like [`salvage_segment`], but also names the corrupt records where it can, and searches for the next record after a
+/// destroyed header. Use it only if there is no other copy of the records.
+pub fn search_segment(file: &dyn File, each: impl FnMut(Salvaged<'_>)) -> io::Result<Option<u64>> {
+    walk(file, true, each)
+}
+
+impl RevLog {
+    /// Makes reads by location return `record` in place of the unreadable one at `location`, and returns true. A put
+    /// must match a checksum or the body that remains in the file. Scans still fail, and no file changes.
+    pub fn substitute(&mut self, location: Location, record: Record<'_>) -> bool {
+        let segment = self.table.get(location.segment).filter(|_| record.payload.len() == location.len as usize);
+        let Some(segment) = segment else { return false };
+        let (mut encoded, mut stored) = (Vec::new(), vec![0; location.stored_bytes() as usize]);
+        record::encode(&mut encoded, record.revision, record.tombstone, &[record.payload]);
+        // A view tolerates unreadable pages. If it fails, the zeros match nothing.
+        _ = segment.file.view(location.offset.into(), stored.len(), &mut |bytes| stored.copy_from_slice(bytes));
+        let matches = if location.stored == 0 {
+            record.tombstone || stored[..4] == encoded[..4] || stored[RECORD_HEADER..] == *record.payload
+        } else {
+            let (field, crc) = (&mut stored[RECORD_HEADER + 4..][..4], crc32c(record.payload).to_le_bytes());
+            let is_equal = *field == crc;
+            field.copy_from_slice(&crc);
+            is_equal || record::is_intact(&stored)
+        };
+        if matches {
+            segment.substitute(location.offset, &encoded);
+        }
+        matches
+    }
+}
+
+fn walk(file: &dyn File, searches: bool, mut each: impl FnMut(Salvaged<'_>)) -> io::Result<Option<u64>> {
+    let mut last = Revision::default();
     let (len, mut at, mut corruption) = (file.len()? as usize, SEGMENT_HEADER as usize, None);
     file.view(0, len, &mut |bytes| {
         while let Some(rest) = bytes.get(at..).filter(|rest| rest.iter().any(|byte| *byte != 0)) {
-            let next = rest.get(..RECORD_HEADER).map_or(len, |header| at + RECORD_HEADER + record::peek(header).0);
+            let mut next = at + stated_size(rest);
             match record::parse(rest) {
                 Parsed::Record(record) => {
+                    last = record.revision;
                     each(Salvaged::Record(record, Location::raw(0, at as u32, record.payload.len() as u32)));
                 }
                 Parsed::Compressed(record) => {
+                    last = record.revision;
                     let (contents, location) =
                         (Contents { buffer: bytes, ..Contents::default() }, record.location(0, at as u32));
                     let decoded = contents.decode(record, at as u64, |it| each(Salvaged::Record(it, location)));
@@ -60,8 +98,13 @@ pub fn salvage_segment(file: &dyn File, mut each: impl FnMut(Salvaged<'_>)) -> i
                 }
                 Parsed::Partial(_) | Parsed::Bad => {
                     corruption.get_or_insert(at as u64);
-                    if !matches!(bytes.get(next..).map(record::parse), Some(Parsed::Record(_) | Parsed::Compressed(_)))
-                    {
+                    if searches {
+                        let corrected = record::corrected(rest);
+                        if let Some((revision, key)) = identify(corrected.as_deref().unwrap_or(rest)) {
+                            each(Salvaged::Undecodable { revision, key, offset: at as u64 });
+                        }
+                        next = at + corrected.map_or_else(|| search(rest, last), |it| stated_size(&it));
+                    } else if !bytes.get(next..).is_some_and(record::is_intact) {
                         break;
                     }
                 }
@@ -76,6 +119,44 @@ pub fn salvage_segment(file: &dyn File, mut each: impl FnMut(Salvaged<'_>)) -> i
     let next = &mut [0; RECORD_HEADER][..len.saturating_sub(at).min(RECORD_HEADER)];
     let is_end = file.read_exact(next, at as u64).is_ok() && next.iter().all(|byte| *byte == 0);
     Ok((!is_end).then_some(at as u64))
+}
+
+/// Returns the size of the record that starts `bytes`, according to its unverified header.
+fn stated_size(bytes: &[u8]) -> usize {
+    RECORD_HEADER + bytes.get(..RECORD_HEADER).map_or(0, |header| record::peek(header).0)
+}
+
+/// Returns the unverified revision and key of the record that starts `bytes`.
+fn identify(bytes: &[u8]) -> Option<(Revision, &[u8])> {
+    let (header, body) = bytes.split_at_checked(RECORD_HEADER)?;
+    let (key, _) = split_key(body.get(if record::is_compressed(header) { BODY_HEADER } else { 0 }..)?)?;
+    Some((record::peek(header).1, key))
+}
+
+/// Returns the offset of the record after the corrupt one that starts `bytes`, or their length. `last` is the revision
+/// before them.
+///
+/// A value may contain something that looks like records. It is passed over unless the records after it continue it
+/// without a gap and in order.
+fn search(bytes: &[u8], last: Revision) -> usize {
+    /// The number of consecutive records that confirm a match.
+    const RUN: usize = 4;
+    /// Higher revisions are taken for other data, which saves computing a checksum at most offsets.
+    const REVISION_GAP_MAX: i64 = 1 << 48;
+    let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
+    let starts_run = |start: &usize| {
+        let (mut at, mut last) = (*start, last);
+        (0..RUN).all(|_| {
+            let Some(rest) = bytes.get(at..).filter(|rest| at < end && rest.len() >= RECORD_HEADER) else {
+                return at > *start;
+            };
+            let previous = std::mem::replace(&mut last, record::peek(rest).1);
+            at += stated_size(rest);
+            previous < last && last.main.saturating_sub(previous.main) < REVISION_GAP_MAX && record::is_intact(rest)
+        })
+    };
+    let stated = Some(stated_size(bytes)).filter(|at| *at == end || bytes.get(*at..).is_some_and(record::is_intact));
+    stated.or_else(|| (RECORD_HEADER..end).find(starts_run)).unwrap_or(bytes.len())
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! cache, so the bytes below a loaded `end` never change. Bytes beyond it are never read.
 
 use std::{
+    collections::BTreeMap,
     io::ErrorKind,
     ops::ControlFlow,
     path::Path,
@@ -80,6 +81,7 @@ pub(crate) struct Segment {
     outgrown_at: AtomicU64,
     /// Set when a reader finds a corrupt record.
     corrupt: AtomicBool,
+    has_corrupt_header: bool,
     tail: Mutex<Tail>,
 }
 
@@ -93,11 +95,13 @@ struct Tail {
     known_from: u64,
     found_to: u64,
     found: usize,
+    /// The encoded records that a salvage has put in place of corrupt ones, by offset.
+    substitutes: BTreeMap<u32, Arc<[u8]>>,
 }
 
 impl Tail {
     fn new(last: Revision, known_from: u64, sparse: Vec<SparseEntry>) -> Tail {
-        Tail { last, sparse, known_from, found_to: SEGMENT_HEADER, found: 0 }
+        Tail { last, sparse, known_from, found_to: SEGMENT_HEADER, found: 0, substitutes: BTreeMap::new() }
     }
 }
 
@@ -151,6 +155,7 @@ impl Segment {
             saved: AtomicU64::new(growth.saved),
             outgrown_at: AtomicU64::new(u64::MAX),
             corrupt: AtomicBool::new(false),
+            has_corrupt_header: false,
             tail: Mutex::new(Tail::new(growth.last, SEGMENT_HEADER, growth.sparse)),
         }
     }
@@ -177,7 +182,9 @@ impl Segment {
         }
         let mut head = [0; SEGMENT_HEADER as usize];
         let read = file.read_at(&mut head, 0).map_err(LogError::io(&name, "read"))?;
-        if read < head.len() || head != header(info.id) {
+        // A corrupt header leaves the records readable, so only a verification reports it.
+        let (expected, is_intact) = (header(info.id), crc32c::crc32c(&head[..16]).to_le_bytes() == head[16..20]);
+        if read < head.len() || is_intact && head[..16] != expected[..16] {
             return Err(LogError::Foreign { file: name });
         }
         if let Some(segment_bytes) = active {
@@ -208,6 +215,7 @@ impl Segment {
             saved: AtomicU64::new(info.saved_bytes),
             outgrown_at: AtomicU64::new(u64::MAX),
             corrupt: AtomicBool::new(false),
+            has_corrupt_header: head != expected,
             tail: Mutex::new(Tail::new(info.last, info.bytes, Vec::new())),
         })
     }
@@ -308,7 +316,28 @@ impl Segment {
         if location.end() > self.end() {
             return Err(self.corrupt(u64::from(location.offset)));
         }
+        if self.is_corrupt()
+            && let Some(bytes) = self.substitute_at(location.offset)
+            && let Parsed::Record(record) = record::parse(&bytes)
+        {
+            return Ok(f(record));
+        }
         Contents::of(self.file.as_ref()).read(location, f).map_err(|fault| self.error(fault))
+    }
+
+    #[cold]
+    fn substitute_at(&self, offset: u32) -> Option<Arc<[u8]>> {
+        self.tail().substitutes.get(&offset).cloned()
+    }
+
+    /// Makes [`Segment::read`] return the `encoded` record in place of the corrupt one at `offset`.
+    pub(super) fn substitute(&self, offset: u32, encoded: &[u8]) {
+        self.corrupt.store(true, Ordering::Relaxed);
+        self.tail().substitutes.insert(offset, encoded.into());
+    }
+
+    pub(super) fn check_header(&self) -> Result<(), LogError> {
+        if self.has_corrupt_header { Err(self.corrupt(0)) } else { Ok(()) }
     }
 
     #[inline]
@@ -531,6 +560,7 @@ impl Segment {
         Ok(Some((sparse, at)))
     }
 
+    #[inline]
     pub(crate) fn is_corrupt(&self) -> bool {
         self.corrupt.load(Ordering::Relaxed)
     }

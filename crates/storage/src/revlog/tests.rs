@@ -274,8 +274,11 @@ fn a_log_that_does_not_match_its_manifest_is_rejected_with_the_file_name() {
     let (_, text) = changed(&|vfs| vfs.open(&dir().join(&names[0])).unwrap().set_len(100).unwrap());
     let bytes = manifest.segments[0].bytes;
     assert_eq!(text, format!("revision log: {} is truncated: expected {bytes} bytes, found 100", names[0]));
-    let (text, _) = changed(&|vfs| vfs.flip(&dir().join(&names[2]), 13, 1));
-    assert_eq!(text, format!("Foreign {{ file: {:?} }}", names[2]));
+    let damaged = vfs.crash(0);
+    damaged.flip(&dir().join(&names[2]), 13, 1);
+    let reader = RevLog::open(Arc::new(damaged), &dir(), options(2 << 10), &manifest).unwrap().reader();
+    assert!(matches!(reader.verify(0), Err(LogError::Corrupt { file, offset: 0 }) if file == names[2]));
+    assert!(reader.verify_decoded().is_err());
     let (text, _) = changed(&|vfs| vfs.rename(&dir().join(&names[2]), &dir().join(&names[1])).unwrap());
     assert_eq!(text, format!("Foreign {{ file: {:?} }}", names[1]));
     // None of these failures lost any data.

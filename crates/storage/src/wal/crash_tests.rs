@@ -149,7 +149,7 @@ impl Life {
     fn steps(&mut self, wal: &mut Wal, steps: u64) -> Result<(), String> {
         let mut jobs = Vec::new();
         for _ in 0..steps {
-            let done = match self.rng.below(20) {
+            let done = match self.rng.below(24) {
                 0..10 => self.append(wal),
                 10..15 => wal.sync().map(|()| self.synced = self.moments.len() - 1),
                 15..17 => {
@@ -158,6 +158,8 @@ impl Life {
                 }
                 17 => jobs.pop().map_or(Ok(()), |job| wal.install(job.run(|| {}))),
                 18 => self.checkpoint(wal),
+                19..22 => wal.seal(),
+                22 => wal.seal_synced().map(|()| self.synced = self.moments.len() - 1),
                 _ => {
                     self.fault();
                     Ok(())

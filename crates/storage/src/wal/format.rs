@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cetera_bugs::{Bug, is_injected};
 
 use super::{WalEntry, stream};
-use crate::{compression::Block, crc};
+use crate::{compression::Block, crc, flip};
 
 /// Alignment of batches, in bytes.
 pub(super) const ALIGN: u64 = 8;
@@ -94,6 +94,22 @@ impl SegmentHeader {
             metadata: Bytes::copy_from_slice(metadata),
         })
     }
+}
+
+/// Corrects one flipped bit in the header that starts `bytes`, and returns its number.
+pub(super) fn correct_header(bytes: &mut [u8]) -> Option<usize> {
+    let end = u32_at(bytes.get(..SEGMENT_FIXED_BYTES)?, 32) as usize;
+    let suspect = bytes.get(16..end).and_then(|covered| flip::suspect(end, crc::crc32c(covered) ^ u32_at(bytes, 12)));
+    let is_intact = |bytes: &[u8]| u32_at(bytes, 8) == FORMAT && SegmentHeader::decode(bytes).is_ok();
+    flip::correct(bytes, SEGMENT_FIXED_BYTES, suspect, is_intact)
+}
+
+/// Corrects one flipped bit in the batch that starts `bytes` and belongs at `at`, and returns its number.
+pub(super) fn correct_batch(bytes: &mut [u8], at: Position, salt: u64) -> Option<usize> {
+    let suspect = batch_bytes(bytes).and_then(|end| {
+        flip::suspect(end as usize, crc::crc32c_append(salted(salt), bytes.get(8..end as usize)?) ^ u32_at(bytes, 4))
+    });
+    flip::correct(bytes, 24, suspect, |bytes| read_batch_at(bytes, at.offset, at.sequence, salt).is_some())
 }
 
 /// The fields of a batch header, except for the lengths and the checksum.
@@ -270,6 +286,10 @@ pub(super) fn read_batch_header(bytes: &[u8]) -> Option<BatchHeader> {
 }
 
 impl Batch<'_> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.payload.is_empty() && self.state_len.is_none()
+    }
+
     /// Returns the index after which the log restarts, if this is a restart batch.
     pub(super) fn restart(&self) -> Option<u64> {
         let restarts = self.header.flags & FLAG_RESTART != 0 && self.payload.len() >= RESTART_BYTES;

@@ -1,13 +1,14 @@
 //! Reads a log without opening it for writing. Nothing here changes the disk.
 
-use std::{io, path::Path};
+use std::{io, ops::Range, path::Path};
 
 use bytes::Bytes;
 
 use super::{
     Wal, WalError, WalReader,
-    format::{HeaderFault, SegmentHeader},
-    recover, segment,
+    format::{HeaderFault, SegmentHeader, correct_header},
+    recover::{self, Access, Recovery, Scope},
+    segment,
 };
 use crate::vfs::{Vfs, list_if_present, read_file};
 
@@ -42,7 +43,11 @@ impl Wal {
         for name in names.iter().filter(|name| segment::sequence_of(name).is_some()) {
             let file = dir.join(name);
             // A running member may have released the segment since it was listed.
-            let Some(start) = read_file(vfs, &file).map_err(|error| failed(&file, error))? else { continue };
+            let Some(mut start) = read_file(vfs, &file).map_err(|error| failed(&file, error))? else { continue };
+            if SegmentHeader::decode(&start).is_err() {
+                // Reading the log reports the damage. A wrong correction would yield a foreign identity.
+                correct_header(&mut start);
+            }
             return match SegmentHeader::decode(&start) {
                 Ok(SegmentHeader { salt, metadata, .. }) => Ok(Some(WalIdentity { salt, metadata })),
                 Err(HeaderFault::Newer(format)) => Err(WalError::NewerFormat { file, format }),
@@ -54,8 +59,20 @@ impl Wal {
 
     /// Reads and verifies the whole log in `dir`. It may begin at any index: see [`WalReader::range`].
     pub fn inspect(vfs: &dyn Vfs, dir: &Path) -> Result<WalContents, WalError> {
-        let recover::Recovery { metadata, state, epoch, end, map, .. } =
-            recover::read(vfs, dir, u64::MAX, recover::Access::ReadOnly)?;
-        Ok(WalContents { metadata, state, epoch, end: (end.sequence, end.offset), reader: WalReader::new(map) })
+        WalContents::read(vfs, dir, Scope::Whole)
+    }
+
+    /// Returns the segments and offsets of the data that no claim covers, in which damage looks like a torn write.
+    pub fn unsealed(vfs: &dyn Vfs, dir: &Path) -> Result<Range<(u64, u64)>, WalError> {
+        let Recovery { synced, data_end, .. } = recover::read(vfs, dir, u64::MAX, Access::ReadOnly, Scope::Whole)?;
+        Ok((synced.sequence, synced.offset)..(data_end.sequence, data_end.offset))
+    }
+}
+
+impl WalContents {
+    pub(super) fn read(vfs: &dyn Vfs, dir: &Path, scope: Scope<'_>) -> Result<Self, WalError> {
+        let Recovery { metadata, state, epoch, end, map, .. } =
+            recover::read(vfs, dir, u64::MAX, Access::ReadOnly, scope)?;
+        Ok(Self { metadata, state, epoch, end: (end.sequence, end.offset), reader: WalReader::new(map) })
     }
 }

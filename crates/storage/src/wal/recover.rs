@@ -4,7 +4,7 @@
 //! one. Where the chain ends, the rest of the file is searched for intact batches, only to collect their claims. The
 //! highest claim must lie within the chain; otherwise, synced data has been lost.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use cetera_bugs::{Bug, is_injected};
@@ -18,7 +18,7 @@ use super::{
     reader::Map,
     segment::{self, Segment},
 };
-use crate::vfs::Vfs;
+use crate::vfs::{File, Vfs};
 
 pub(super) struct Recovery {
     pub(super) metadata: Bytes,
@@ -35,6 +35,8 @@ pub(super) struct Recovery {
     pub(super) epoch: u32,
     /// The highest claim.
     pub(super) synced: Position,
+    /// The end of the last batch that is not empty.
+    pub(super) data_end: Position,
     pub(super) last_index: u64,
     pub(super) state: Option<Bytes>,
     pub(super) torn: Option<TornTail>,
@@ -49,7 +51,24 @@ pub(super) enum Access {
     ReadWrite,
 }
 
-pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Result<Recovery, WalError> {
+/// The part of the log to read. Only the whole log may be opened for appending.
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
+    Whole,
+    /// The whole log, with another file in place of the segment at this path.
+    Replacing(&'a Path, &'a Arc<dyn File>),
+    /// The batches before or after the damage at this position.
+    Before(Position),
+    After(Position),
+}
+
+pub(super) fn read(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    after: u64,
+    access: Access,
+    scope: Scope<'_>,
+) -> Result<Recovery, WalError> {
     let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
     // Names have a fixed width, so they sort in numeric order.
     let sequences = names.iter().filter_map(|name| Some((segment::sequence_of(name)?, name)));
@@ -57,9 +76,18 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Res
     let mut data = Vec::new();
     for (sequence, name) in sequences {
         let path = dir.join(name);
-        let file = match access {
-            Access::ReadOnly => vfs.open_read_only(&path),
-            Access::ReadWrite => vfs.open(&path),
+        let (start, mut limit) = (Position { sequence, offset: 0 }, u64::MAX);
+        match scope {
+            Scope::Before(damage) if start >= damage => break,
+            Scope::Before(damage) if sequence == damage.sequence => limit = damage.offset,
+            Scope::After(damage) if sequence < damage.sequence || start == damage => continue,
+            Scope::After(damage) if sequence == damage.sequence => reader.resume_at = Some(damage.offset),
+            _ => {}
+        }
+        let file = match (scope, access) {
+            (Scope::Replacing(replaced, file), _) if replaced == path => Ok(file.clone()),
+            (_, Access::ReadOnly) => vfs.open_read_only(&path),
+            (_, Access::ReadWrite) => vfs.open(&path),
         };
         let file = file.map_err(WalError::io("open", &path))?;
         let len = file.len().map_err(WalError::io("read", &path))?;
@@ -70,7 +98,7 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Res
             // Unlike `resize`, this does not write each byte, which would dominate the startup of a debug build.
             data = vec![0; len as usize];
         }
-        let read = file.read_at(&mut data[..len as usize], 0).map_err(WalError::io("read", &path))?;
+        let read = file.read_at(&mut data[..len.min(limit) as usize], 0).map_err(WalError::io("read", &path))?;
         reader.segment(Segment { sequence, path, file, len, end: 0, highest_index: 0 }, &data[..read])?;
     }
     reader.finish(dir)
@@ -83,6 +111,9 @@ fn corrupt(file: &Path, offset: u64, reason: &'static str) -> WalError {
 #[derive(Default)]
 struct Reader {
     after: u64,
+    /// The chain starts at the next segment's first intact batch from this offset onward.
+    resume_at: Option<u64>,
+    data_end: Position,
     /// The salt and metadata, which must be the same in all segments.
     identity: Option<(u64, Bytes)>,
     chain: Vec<Segment>,
@@ -134,8 +165,15 @@ impl Reader {
             return Err(corrupt(&found.path, 24, "the segment belongs to another log"));
         }
         let salt = identity.0;
-        let first = read_batch(data, found.end, found.sequence, salt);
-        let Some(first) = first.filter(|batch| batch.header.flags & FLAG_FIRST != 0) else {
+        let batch_at = |at| read_batch(data, at, header.sequence, salt);
+        let first = if let Some(from) = self.resume_at.take() {
+            let Some(first) = (from..found.len).step_by(ALIGN as usize).find_map(batch_at) else { return Ok(()) };
+            found.end = first.header.offset.into();
+            Some(first)
+        } else {
+            batch_at(found.end).filter(|batch| batch.header.flags & FLAG_FIRST != 0)
+        };
+        let Some(first) = first else {
             self.search(&found, data, salt, 0);
             self.strays.push(found);
             return Ok(());
@@ -228,6 +266,9 @@ impl Reader {
         }
         self.map.append(at, batch.end, batch.saved_bytes(), terms.into_iter());
         found.end = batch.end;
+        if !batch.is_empty() {
+            self.data_end = Position { offset: batch.end, ..at };
+        }
         self.cursor = Some(Cursor {
             at: Position { sequence: found.sequence, offset: batch.end },
             crc: batch.crc,
@@ -310,6 +351,7 @@ impl Reader {
             end_crc: cursor.crc,
             epoch: self.max_epoch,
             synced,
+            data_end: self.data_end,
             last_index: cursor.last_index,
             state: self.state,
             torn: self.torn.into_iter().next(),

@@ -17,7 +17,7 @@ pub(super) fn entry(index: u64, term: u64, len: usize) -> WalEntry {
     WalEntry { index, term, data: (0..len).map(|_| rng.next_u64() as u8).collect() }
 }
 
-fn batch(entries: impl IntoIterator<Item = WalEntry>) -> WalBatch {
+pub(super) fn batch(entries: impl IntoIterator<Item = WalEntry>) -> WalBatch {
     WalBatch { entries: entries.into_iter().collect(), ..WalBatch::default() }
 }
 
@@ -25,7 +25,7 @@ fn state(state: &'static str) -> WalBatch {
     WalBatch { state: Some(Bytes::from_static(state.as_bytes())), ..WalBatch::default() }
 }
 
-fn new_log() -> (MemoryVfs, Wal) {
+pub(super) fn new_log() -> (MemoryVfs, Wal) {
     let vfs = MemoryVfs::new();
     let wal = Wal::create(Arc::new(vfs.clone()), Path::new(DIR), options(), Bytes::from_static(b"me")).unwrap();
     vfs.sync_dir(Path::new("/")).unwrap();
@@ -53,7 +53,7 @@ fn indexes(found: &Found) -> Vec<(u64, u64)> {
 }
 
 /// Appends and syncs entries of 500 bytes one by one.
-fn fill(wal: &mut Wal, indexes: std::ops::RangeInclusive<u64>) {
+pub(super) fn fill(wal: &mut Wal, indexes: std::ops::RangeInclusive<u64>) {
     for index in indexes {
         wal.append(&batch([entry(index, 1, 500)])).unwrap();
         wal.sync().unwrap();

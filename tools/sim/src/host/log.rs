@@ -27,6 +27,8 @@ pub(super) struct Log {
     write: Option<Write>,
     /// The disk is full, and a retry is scheduled.
     retrying: bool,
+    /// The time of the earliest scheduled [`Thread::LogSeal`].
+    seal_us: Option<u64>,
 }
 
 struct Write {
@@ -39,7 +41,7 @@ struct Write {
 impl Log {
     pub(super) fn new(wal: Wal) -> Self {
         let (writer, space) = LogWriter::new(wal, true);
-        Self { writer, space, queue: VecDeque::new(), write: None, retrying: false }
+        Self { writer, space, queue: VecDeque::new(), write: None, retrying: false, seal_us: None }
     }
 
     /// Whether a write has failed, even if the node does not know yet.
@@ -193,6 +195,32 @@ impl Host {
             self.set_log_busy(false, core);
         }
         self.jobs_kick(core);
+        self.schedule_seal(core);
+    }
+
+    pub(super) fn schedule_seal(&mut self, core: &mut Core) {
+        let now_ms = self.now_ms(core);
+        let Some(log) = self.process.as_mut().map(|process| &mut process.log) else { return };
+        let Some(due_ms) = log.writer.seal_due_ms() else { return };
+        let after_us = due_ms.saturating_sub(now_ms) * 1_000;
+        if log.seal_us.is_none_or(|at_us| core.now_us + after_us < at_us) {
+            log.seal_us = Some(core.now_us + after_us);
+            self.schedule(after_us, Thread::LogSeal, core);
+        }
+    }
+
+    /// Seals the log if it is idle. Otherwise the end of its write schedules the seal again.
+    pub(super) fn log_seal(&mut self, core: &mut Core) {
+        let now_ms = self.now_ms(core);
+        let Some(log) = self.process.as_mut().map(|process| &mut process.log) else { return };
+        if log.seal_us.take_if(|at_us| *at_us <= core.now_us).is_none() || !log.is_idle() {
+            return;
+        }
+        match log.writer.seal(&log.space, now_ms).event {
+            _ if self.disk.has_stopped() => {}
+            Some(failure) => self.send(failure, core),
+            None => self.schedule_seal(core),
+        }
     }
 
     /// Completes the pending sync now, because the disk has recovered.

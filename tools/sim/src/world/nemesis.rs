@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use cetera_storage::vfs::Vfs as _;
 use cetera_storage::vfs::memory::{Fault as DiskFault, FaultError, MemoryVfs, Op};
+use cetera_storage::wal::Wal;
 
 use super::World;
 use crate::allowances;
@@ -506,8 +507,8 @@ fn disk_fault(rng: &mut SimRng) -> DiskFault {
     fault.after(after).path(part)
 }
 
-/// Corrupts one byte and describes its location. Skips the end of the write-ahead log, where corruption is
-/// indistinguishable from a torn write.
+/// Corrupts one byte and describes its location. Spares a last write that the member had no time to seal, in which
+/// corruption is indistinguishable from a torn write.
 pub(crate) fn corrupt_byte(disk: &MemoryVfs, rng: &mut SimRng) -> Option<String> {
     let mut files = Vec::new();
     for dir in ["wal", "log", "checkpoint"] {
@@ -515,16 +516,23 @@ pub(crate) fn corrupt_byte(disk: &MemoryVfs, rng: &mut SimRng) -> Option<String>
         let mut names: Vec<PathBuf> =
             disk.list(&dir).unwrap_or_default().into_iter().map(|name| dir.join(name)).collect();
         if dir.ends_with("wal") {
-            let mut segments: Vec<PathBuf> =
-                names.into_iter().filter(|path| path.extension().is_some_and(|end| end == "wal")).collect();
-            segments.truncate(segments.len().saturating_sub(2));
-            names = segments;
+            names.retain(|path| path.extension().is_some_and(|end| end == "wal"));
         }
         files.extend(names);
     }
     let file = files.get(rng.index(files.len().max(1)))?;
     let len = disk.open(file).and_then(|file| file.len()).unwrap_or_default();
-    let offset = if rng.chance(300) { rng.below(len.min(256)) } else { rng.below(len) };
+    let mut offset = if rng.chance(300) { rng.below(len.min(256)) } else { rng.below(len) };
+    if let Ok(sequence) = u64::from_str_radix(file.file_stem()?.to_str()?, 16) {
+        let unsealed = Wal::unsealed(disk, file.parent()?).ok()?;
+        if sequence == unsealed.start.0 && rng.chance(500) {
+            // Aim at the last sealed write, or at its seal.
+            offset = (unsealed.start.1 + 64).min(len).saturating_sub(1 + rng.below(256));
+        }
+        if unsealed.contains(&(sequence, offset)) {
+            return None;
+        }
+    }
     let mask = 1 << rng.below(8);
     disk.flip(file, offset, mask);
     Some(format!("{} at {offset}, bits {mask:02x}", file.display()))

@@ -210,3 +210,56 @@ fn frames_that_are_not_in_memory_are_loaded_together_and_never_awaited() {
     vfs.evict();
     assert!(round(&mut log).iter().all(|location| location.frame == 0));
 }
+
+#[test]
+fn few_keys_share_a_frame_in_any_order_and_after_a_rewrite() {
+    for step in [1, 499, 137] {
+        let (rng, (_, mut log, mut history)) = (&mut Rng::new(7), compressed_log(64 << 10));
+        log.set_low_on_space(true);
+        for number in 0..1_000 {
+            put(&mut log, &mut history, &format!("/{:03}", number * step % 500), &similar(rng, 0, 600));
+        }
+        let check = |history: &History| {
+            let mut keys = BTreeMap::<_, std::collections::BTreeSet<_>>::new();
+            for ((_, payload), at) in history.values() {
+                let frame = (at.segment, if at.frame == 0 { at.offset } else { at.frame });
+                keys.entry(frame).or_default().insert(&payload[..6]);
+            }
+            assert!(keys.values().all(|keys| keys.len() <= encoder::FRAME_KEYS_MAX));
+            assert!(keys.len() < 50, "{} frames", keys.len());
+        };
+        check(&history);
+        log.flush().unwrap();
+        history.extract_if(.., |_, _| rng.chance(80)).for_each(|(_, (_, location))| log.release(location));
+        assert!(rewrite(&mut log, &mut history, true) > 0);
+        check(&history);
+    }
+}
+
+#[test]
+fn damage_anywhere_in_a_record_hides_no_later_one_and_only_its_copy_replaces_it() {
+    let (rng, (vfs, mut log, mut history)) = (&mut Rng::new(8), compressed_log(4 << 10));
+    let keys = [("/a", 600), ("/b", 600), ("/c", 30), ("/d", 600)];
+    let locations = keys.map(|(key, len)| put(&mut log, &mut history, key, &similar(rng, 0, len)));
+    log.flush().unwrap();
+    let path = dir().join(segment_name(0));
+    let file = vfs.open(&path).unwrap();
+    for (location, (key, _)) in locations.into_iter().zip(keys).skip(1) {
+        let (revision, (tombstone, payload)) = log.read(location, own).unwrap();
+        let wrong = [&payload[..payload.len() - 1], b"?"].concat();
+        for (at, mask) in (location.offset.into()..location.end()).flat_map(|at| [(at, 1 << (at % 8)), (at, 0xff)]) {
+            vfs.flip(&path, at, mask);
+            let (mut intact, mut lost) = (0, Vec::new());
+            let corruption = search_segment(file.as_ref(), |found| match found {
+                Salvaged::Record(..) => intact += 1,
+                Salvaged::Undecodable { revision, key, .. } => lost.push((revision, key.to_vec())),
+            });
+            assert_eq!((corruption.unwrap(), intact), (Some(location.offset.into()), 3), "{at} {mask}");
+            assert!(mask == 0xff || lost == [(revision, key.into())], "{at}: {lost:?}");
+            assert!(!log.substitute(location, Record { revision, tombstone, payload: &wrong }));
+            assert!(log.substitute(location, Record { revision, tombstone, payload: &payload }));
+            check_reads(&history, |location| log.read(location, own));
+            vfs.flip(&path, at, mask);
+        }
+    }
+}

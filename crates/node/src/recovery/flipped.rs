@@ -1,0 +1,47 @@
+//! Lets a member with one flipped bit in its write-ahead log (WAL) start and be repaired.
+//!
+//! The member must keep its votes and entries, which no other member can return to it, so it corrects the bit. The
+//! checksum then no longer vouches for that batch, so the member also fences itself and receives the leader's state.
+
+use std::sync::Arc;
+
+use cetera_proto::{etcdserverpb::Metadata, raftpb::HardState};
+use cetera_state::EtcdFlags;
+use cetera_storage::checkpoint::{self, CheckpointReader};
+use cetera_storage::datadir::DataDir;
+use cetera_storage::revlog::RevLog;
+use cetera_storage::vfs::Vfs;
+use cetera_storage::wal::{FlippedBit, WalContents, WalError};
+use prost::Message as _;
+
+use super::{Corruption, Start, StartError, load, replay, storage};
+use crate::evidence;
+use crate::replay::Unannotated;
+
+/// Corrects the cause of `error`, with which the WAL failed to open. Otherwise fails, and leaves both logs unchanged.
+pub(super) fn correct(
+    vfs: &Arc<dyn Vfs>,
+    data_dir: &DataDir,
+    start: &Start,
+    error: &WalError,
+) -> Result<(), StartError> {
+    let bit = FlippedBit::find(vfs.as_ref(), &data_dir.wal_dir(), error).ok_or_else(|| storage(error))?;
+    let WalContents { metadata, state: hard_state, reader: wal, .. } = &bit.contents;
+    let member_id = Metadata::decode(metadata.clone()).map_err(storage)?.node_id;
+    let commit = HardState::decode(hard_state.clone().unwrap_or_default()).map_err(storage)?.commit;
+    let checkpoint = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(storage)?;
+    let log = checkpoint.as_ref().map_or(0, CheckpointReader::log);
+
+    // After corruption, a replay applies only the membership changes, and so writes nothing.
+    let mut corrupt = Corruption { found: Some(storage(error)), member_id, is_final: start.force_new_cluster };
+    let mut state = load(checkpoint, start, |manifest| RevLog::inspect(vfs.clone(), &data_dir.log_dir(log), manifest))?;
+    if wal.continues(state.applied_index(), state.applied_term()) {
+        let flags = EtcdFlags { max_learners: start.max_learners_before_upgrade, ..start.etcd_flags };
+        replay(&mut state, wal, commit, &mut Unannotated::new(wal, member_id, flags), &mut corrupt, |_| ())?;
+    }
+    corrupt.note(&state, storage(error))?;
+
+    // The fence must be durable before the log looks intact.
+    evidence::mark(vfs.as_ref(), data_dir.member_dir(), log).map_err(storage)?;
+    bit.correct(vfs.as_ref()).map_err(storage)
+}

@@ -1,0 +1,123 @@
+//! Loads the state on which the write-ahead log (WAL) is replayed, and uses the WAL's older entries if it is corrupt.
+//!
+//! A WAL that still has the whole history replaces the checkpoint. Otherwise the index supplies each unreadable
+//! record's key and revisions, a logged put supplies its value and lease, and the record's checksum confirms the pair.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::path::Path;
+use std::sync::Arc;
+
+use cetera_mvcc::{KeyRevision, Store};
+use cetera_proto::etcdserverpb::PutRequest;
+use cetera_proto::mvccpb::KeyValue;
+use cetera_state::{State, StateLimits, StateRestore};
+use cetera_storage::checkpoint;
+use cetera_storage::compression::Compression;
+use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions};
+use cetera_storage::vfs::Vfs;
+use prost::Message as _;
+
+use super::log::Log;
+use super::source::Source;
+use super::text;
+
+/// Returns the state, and the corruption that was found in it.
+pub(super) fn load(source: &Source) -> Result<(State, Option<String>), String> {
+    let mut state = load_checkpoint(source);
+    let damage = match &state {
+        Ok(state) => state.store().log().reader().verify(u64::MAX).err().map(text),
+        Err(error) => Some(error.clone()),
+    };
+    if damage.is_some() {
+        let (wal, index) = (source.wal.as_ref().ok(), state.as_ref().map_or(1, State::applied_index));
+        let range = wal.filter(|wal| wal.damage.is_none()).map(|wal| wal.contents.reader.range());
+        if source.began_empty && range.is_some_and(|(first, last)| first == 1 && last >= index) {
+            state = empty(source.overlay()?);
+        } else if let Ok(state) = &mut state {
+            substitute(state, wal)?;
+        }
+    }
+    let mut state = state?;
+    if source.is_from_etcd {
+        state.begin_migration();
+    }
+    if let (Some(_), Ok(wal)) = (&damage, &source.wal) {
+        // The replayed records stay in memory, and a compressed WAL can hold many times its size.
+        let wal = &wal.contents.reader;
+        let compression = Compression::new(wal.bytes_from(0) > wal.stored_bytes_from(0));
+        compression.permit(true);
+        state.store_mut().log_mut().set_compression(compression);
+    }
+    Ok((state, damage))
+}
+
+/// Loads the state of the newest checkpoint, or an empty state if there is none.
+fn load_checkpoint(source: &Source) -> Result<State, String> {
+    let (vfs, dir) = (source.overlay()?, &source.checkpoint_dir);
+    let Some(mut reader) = checkpoint::open_newest(vfs.clone(), dir).map_err(text)? else { return empty(vfs) };
+    let mut parts = StateRestore::new();
+    while let Some((kind, data)) = reader.next_chunk().map_err(text)? {
+        if !parts.chunk(kind, data).map_err(text)? {
+            return Err(format!("{} has a chunk of unknown kind {kind}", reader.path().display()));
+        }
+    }
+    parts
+        .finish(StateLimits::default(), |manifest| RevLog::open(vfs, dir, RevLogOptions::default(), manifest))
+        .map_err(text)
+}
+
+pub(super) fn empty(vfs: Arc<dyn Vfs>) -> Result<State, String> {
+    let log = RevLog::open(vfs, Path::new("log"), RevLogOptions::default(), &LogManifest::default()).map_err(text)?;
+    Ok(State::create(Store::create(log), StateLimits::default()))
+}
+
+/// The unreadable puts of one key, newest first, and the pair that its last logged put would have written.
+#[derive(Default)]
+struct Wanted {
+    puts: VecDeque<KeyRevision>,
+    pair: KeyValue,
+}
+
+/// Rebuilds the unreadable records of `state` as far as possible.
+fn substitute(state: &mut State, wal: Option<&Log>) -> Result<(), String> {
+    let (view, applied) = (state.view().map_err(text)?, state.applied_index());
+    let log = state.store_mut().log_mut();
+    let mut wanted = BTreeMap::<Vec<u8>, Wanted>::new();
+    for (key, change) in view.kept().filter(|(_, change)| view.at(change.location).is_err()) {
+        if change.is_tombstone() {
+            let payload = &KeyValue { key: key.to_vec().into(), ..KeyValue::default() }.encode_to_vec();
+            log.substitute(change.location, Record { revision: change.modified, tombstone: true, payload });
+        } else {
+            wanted.entry(key.to_vec()).or_default().puts.push_back(change);
+        }
+    }
+    let Some(wal) = wal.filter(|_| !wanted.is_empty()) else { return Ok(()) };
+    wal.each_put(0..=applied, &mut |put| {
+        if let Some(wanted) = wanted.get_mut(&put.key[..]) {
+            wanted.offer(put, log);
+        }
+    });
+    Ok(())
+}
+
+impl Wanted {
+    /// Tries a put, which may not have been executed, for the newest and the oldest record. The others need not be
+    /// tried, because puts arrive in order and the history is kept only if it is complete.
+    fn offer(&mut self, put: &PutRequest, log: &mut RevLog) {
+        let Self { puts, pair } = self;
+        pair.key = put.key.clone();
+        if !put.ignore_value {
+            pair.value = put.value.clone();
+        }
+        if !put.ignore_lease {
+            pair.lease = put.lease;
+        }
+        let mut fits = |change: &mut KeyRevision| {
+            let KeyRevision { modified: revision, created, version, location } = *change;
+            (pair.create_revision, pair.mod_revision, pair.version) = (created, revision.main, version);
+            log.substitute(location, Record { revision, tombstone: false, payload: &pair.encode_to_vec() })
+        };
+        puts.pop_front_if(&mut fits);
+        puts.pop_back_if(&mut fits);
+    }
+}

@@ -1,0 +1,305 @@
+//! Flips one bit in each kind of file and record of a stopped member, with and without compression.
+//!
+//! The member must serve exactly the acknowledged data or report the damage. In a cluster, it must then be repaired.
+//! Alone, a salvage must keep what another copy has, and name every key that it loses. `SEED` selects other bits.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use cetera_mvcc::KeyValueRef;
+use cetera_node::salvage::{Options, Salvaged, salvage};
+use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
+use cetera_rng::Rng;
+use cetera_state::version::COMPRESSION_FEATURE_LEVEL;
+use cetera_storage::vfs::{MemoryVfs, Vfs as _};
+
+use crate::group::harness::{Cluster, put};
+use crate::group::ownership::files;
+
+const WAL: &str = "/data/member/wal";
+/// The most keys that one corrupt record may cost, according to the manual.
+const LOST_KEYS_MAX: usize = 64;
+
+/// The encoded pair of each live key.
+type Keys = BTreeMap<Vec<u8>, Vec<u8>>;
+
+struct Stopped {
+    cluster: Cluster,
+    disks: Vec<MemoryVfs>,
+    keys: Keys,
+}
+
+/// The entries that the write-ahead log (WAL) keeps.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Kept {
+    Recent,
+    All,
+    /// All, but they do not describe the whole state.
+    SinceRestore,
+}
+
+impl Stopped {
+    /// Writes every kind of record, before and after a checkpoint.
+    fn new(members: usize, compression: bool, kept: Kept) -> Self {
+        let mut cluster = Cluster::with_checkpoints(members, 24 << 10);
+        (cluster.compression, cluster.keeps_wal) = (compression, kept != Kept::Recent);
+        if kept == Kept::SinceRestore {
+            cluster.restore(0, "/pods/0");
+        }
+        cluster.restart();
+        let leader = cluster.elect(None);
+        let level = pb::FeatureLevelSetRequest { level: COMPRESSION_FEATURE_LEVEL };
+        cluster.propose(leader, Request { feature_level_set: Some(level), ..Default::default() });
+        cluster.grant(leader, 7, 1 << 20);
+        cluster.tick(2);
+        let text: String = (0..40).map(|at| format!("metadata.field{at};")).collect();
+        let pods = if members == 1 { 80 } else { 40 };
+        for number in 0..pods {
+            cluster.propose(leader, put(&format!("/pods/{number}"), &format!("{text}{number}"), number % 2 * 7));
+            if number % 5 == 1 {
+                let key = format!("/pods/{}", number - 1).into();
+                let delete = pb::DeleteRangeRequest { key, ..Default::default() };
+                cluster.propose(leader, Request { delete_range: Some(delete.into()), ..Default::default() });
+                cluster.put(leader, &format!("/small/{}", number % 4), &number.to_string());
+            }
+            cluster.settle();
+            if number == 10 {
+                cluster.compact(leader);
+            }
+        }
+        // This put reads an old record, and the lease exists only in the WAL.
+        let touch = pb::PutRequest { key: "/pods/1".into(), ignore_value: true, ..Default::default() };
+        cluster.propose(leader, Request { put: Some(touch.into()), ..Default::default() });
+        cluster.grant(leader, 8, 1 << 20);
+        cluster.put(leader, "last", "acknowledged");
+        cluster.tick(3);
+        let keys = served(&cluster, 0);
+        assert_eq!(keys.len() as i64, pods / 5 * 4 + 5);
+        (0..members).for_each(|at| cluster.stop(at));
+        Self { disks: cluster.hosts.iter().map(|host| host.vfs.outlive()).collect(), cluster, keys }
+    }
+
+    /// Returns a copy of the first disk for each kind of field, with `bits` adjacent bits flipped in one such field.
+    fn damaged(&self, bits: u32) -> Vec<(String, MemoryVfs)> {
+        let mut rng = Rng::new(std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number")));
+        let fields = fields(&self.disks[0]);
+        for kind in ["record frame body", "record delta body", "batch with flags 8 body"] {
+            assert_eq!(fields.contains_key(kind), self.cluster.compression, "{kind}: {:?}", fields.keys());
+        }
+        assert!(fields.contains_key("checkpoint chunk 13") && fields.contains_key("record tombstone body"));
+        let damage = |(kind, places): (String, Vec<(PathBuf, Range<usize>)>)| {
+            let (path, range) = &places[rng.below(places.len() as u64) as usize];
+            let at = range.start as u64 + rng.below(range.len() as u64);
+            let (disk, mask) = (copy(&self.disks[0]), ((1_u8 << bits) - 1).rotate_left(rng.below(8) as u32));
+            disk.flip(path, at, mask);
+            (format!("{kind}: {} at {at}, mask {mask}, compression {}", path.display(), self.cluster.compression), disk)
+        };
+        fields.into_iter().map(damage).collect()
+    }
+
+    fn start(&mut self, disk: &MemoryVfs) -> Result<(), String> {
+        self.cluster.queue.clear();
+        (0..self.disks.len()).rev().try_for_each(|at| {
+            self.cluster.wipe(at);
+            self.cluster.hosts[at].vfs = copy(if at == 0 { disk } else { &self.disks[at] });
+            self.cluster.try_start(at)
+        })
+    }
+
+    /// Salvages a disk, checks that each missing or outdated key is named, and returns their number.
+    fn salvage(&self, disk: &MemoryVfs, what: &str) -> (usize, Salvaged) {
+        let salvaged = salvage(disk, Path::new("/data"), Options::default()).expect(what);
+        let mut keys = Keys::new();
+        for (tombstone, payload) in records(&salvaged) {
+            let key = KeyValueRef::decode(&payload).expect("a pair").key.to_vec();
+            _ = if tombstone { keys.remove(&key) } else { keys.insert(key, payload) };
+        }
+        let extra = keys.keys().filter(|key| !self.keys.contains_key(*key));
+        let lost: Vec<_> = self.keys.keys().chain(extra).filter(|key| keys.get(*key) != self.keys.get(*key)).collect();
+        let report = salvaged.problems.join("\n");
+        for key in lost.iter().map(|key| key.escape_ascii()) {
+            assert!(report.contains(&format!("key \"{key}\"")), "{what}: {key} is not named in: {report}");
+        }
+        assert!(lost.len() <= if self.cluster.compression { LOST_KEYS_MAX } else { 1 }, "{what}: {report}");
+        (lost.len(), salvaged)
+    }
+}
+
+fn copy(disk: &MemoryVfs) -> MemoryVfs {
+    let copy = MemoryVfs::new();
+    for (path, bytes) in files(disk, "/") {
+        copy.create_dir_all(path.parent().expect("a directory")).expect("room");
+        copy.create(&path).and_then(|file| file.write_at(&[&bytes], 0)).expect("room");
+    }
+    copy
+}
+
+fn served(cluster: &Cluster, at: usize) -> Keys {
+    let view = &cluster.published(at).view;
+    view.live(b"\0", b"\0").map(|(key, it)| (key.to_vec(), view.at(it.location).expect("readable").into())).collect()
+}
+
+fn records(salvaged: &Salvaged) -> Vec<(bool, Vec<u8>)> {
+    let mut records = Vec::new();
+    let read = salvaged.each_record(&mut |record| {
+        records.push((record.tombstone, record.payload.to_vec()));
+        Ok(())
+    });
+    read.map(|()| records).expect("readable")
+}
+
+/// Parses the files as the manual describes them, and returns the places of each kind of field.
+fn fields(disk: &MemoryVfs) -> BTreeMap<String, Vec<(PathBuf, Range<usize>)>> {
+    let mut fields = BTreeMap::<_, Vec<_>>::new();
+    let mut last = BTreeMap::new();
+    for (path, bytes) in files(disk, "/data") {
+        let name = path.file_name().expect("a name").to_string_lossy();
+        let file = if name.ends_with(".wal") { "wal" } else { name.split("-0").next().expect("a name") };
+        let word = |at: usize| u32::from_le_bytes(*bytes[at..].first_chunk().unwrap_or(&[0; 4])) as usize;
+        // Adds consecutive fields, given by their ends, and returns the end of the last.
+        let mut add = |kind: &str, mut at: usize, parts: &[(&str, usize)]| {
+            let start = at;
+            for (part, end) in parts {
+                let range = std::mem::replace(&mut at, start + end)..start + end;
+                if !range.is_empty() {
+                    fields.entry(format!("{kind} {part}")).or_default().push((path.clone(), range));
+                }
+            }
+            at
+        };
+        let header = |len| [("magic", 8), ("format", 12), ("header", len)];
+        let mut at = 0;
+        match file {
+            "wal" => {
+                at = add(file, 0, &header(48));
+                at = add(file, at, &[("padding", 4096 - at)]);
+                while bytes[at..].starts_with(b"cwb1") && word(at + 8) == word(16) {
+                    let len = 64 + word(at + 20).next_multiple_of(8);
+                    last.insert(if word(at + 44) > 0 { "last write" } else { "seal" }, (path.clone(), at..at + len));
+                    let parts = [("start", 20), ("length", 24), ("header", 64), ("body", len)];
+                    at = add(&format!("batch with flags {}", word(at + 60)), at, &parts);
+                }
+            }
+            "segment" => {
+                at = add(file, 0, &header(32));
+                while at + 20 < bytes.len() && word(at + 4) != 0 {
+                    let kind = match (word(at + 16) >> 31, word(at + 4) >> 31) {
+                        (1, _) => "record tombstone",
+                        (_, 0) => "record put",
+                        _ if word(at + 28) == 0 => "record frame",
+                        _ => "record delta",
+                    };
+                    let len = 20 + word(at + 4) % (1 << 31);
+                    last.entry("record at the start").or_insert((path.clone(), at..at + len));
+                    last.insert("record at the end", (path.clone(), at..at + len));
+                    at = add(kind, at, &[("crc", 4), ("length", 8), ("revision", 20), ("start", 28), ("body", len)]);
+                }
+            }
+            "checkpoint" => {
+                at = add(file, 0, &header(24));
+                while at < bytes.len() {
+                    at = add(file, at, &[(&format!("chunk {:x}", bytes[at + 8]), 9 + word(at + 4))]);
+                }
+            }
+            _ => {}
+        }
+        add(file, at, &[("rest", bytes.len() - at)]);
+    }
+    fields.extend(last.into_iter().map(|(kind, place)| (kind.to_owned(), vec![place])));
+    fields
+}
+
+/// A higher number in `member/format` cannot be told from the data of a newer release.
+fn looks_newer(what: &str, started: &Result<(), String>) -> bool {
+    what.starts_with("format") && started.as_ref().is_err_and(|error| error.contains("is newer than"))
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_sole_member_serves_its_data_or_reports_damage_and_is_salvaged() {
+    for compression in [false, true] {
+        let mut stopped = Stopped::new(1, compression, Kept::Recent);
+        for (what, disk) in stopped.damaged(1) {
+            match stopped.start(&disk) {
+                started if looks_newer(&what, &started) => continue,
+                Ok(()) => {
+                    stopped.cluster.elect(None);
+                    assert!(served(&stopped.cluster, 0) == stopped.keys, "{what}");
+                }
+                Err(error) => assert!(error.contains("snapshot salvage"), "{what}: {error}"),
+            }
+            // An operator salvages what the failed start has left.
+            let (lost, salvaged) = stopped.salvage(&copy(&stopped.cluster.hosts[0].vfs), &what);
+            let needs_lost_value = lost > 0 && salvaged.problems[0].contains("cannot be applied");
+            assert!(needs_lost_value || salvaged.state.leases().count() == 2, "{what}: {:?}", salvaged.problems);
+            if what.starts_with("record") {
+                files(&disk, WAL).keys().for_each(|path| disk.remove(path).expect("a file"));
+                stopped.salvage(&disk, &what);
+            } else {
+                assert_eq!(lost, 0, "{what}");
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_salvage_rebuilds_every_record_that_the_wal_has() {
+    for (compression, kept) in [(true, Kept::All), (true, Kept::SinceRestore), (false, Kept::SinceRestore)] {
+        let stopped = Stopped::new(1, compression, kept);
+        let history = records(&stopped.salvage(&stopped.disks[0], "intact").1);
+        let mut cases = stopped.damaged(2);
+        cases.retain(|(what, _)| what.starts_with("record"));
+        if kept == Kept::All {
+            let disk = copy(&stopped.disks[0]);
+            files(&disk, "/data/member/checkpoint").keys().for_each(|path| disk.flip(path, 30, 1));
+            cases.push(("every checkpoint".to_owned(), disk));
+        }
+        for (what, disk) in cases {
+            let (_, salvaged) = stopped.salvage(&disk, &what);
+            assert!(salvaged.problems.is_empty(), "{what}, {kept:?}: {:?}", salvaged.problems);
+            assert!(records(&salvaged) == history, "{what}, {kept:?}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn wider_damage_to_the_wal_costs_no_key() {
+    for compression in [false, true] {
+        let stopped = Stopped::new(1, compression, Kept::All);
+        let is_batch = |what: &str| what.starts_with("batch") || what.starts_with("last write");
+        for (what, disk) in stopped.damaged(2).iter().filter(|(what, _)| is_batch(what)) {
+            let (lost, salvaged) = stopped.salvage(disk, what);
+            // The damage is after the last grant, or long before the checkpoint.
+            let keeps_leases = what.starts_with("last") || what.contains("01.wal") || salvaged.problems.is_empty();
+            assert!(lost == 0 && (!keeps_leases || salvaged.state.leases().count() == 2), "{what}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_member_of_a_cluster_repairs_itself() {
+    for compression in [false, true] {
+        let mut stopped = Stopped::new(3, compression, Kept::Recent);
+        for (what, disk) in stopped.damaged(1) {
+            match stopped.start(&disk) {
+                started if looks_newer(&what, &started) => continue,
+                started => started.expect(&what),
+            }
+            let cluster = &mut stopped.cluster;
+            assert_eq!(cluster.published(0).fenced, cluster.hosts[0].report.corruption.is_some(), "{what}");
+            let deadline_ms = cluster.now_ms + 60_000;
+            while cluster.published(0).fenced {
+                assert!(cluster.now_ms < deadline_ms, "{what}: still fenced");
+                cluster.tick(1);
+            }
+            assert!(served(cluster, 0) == stopped.keys, "{what}");
+            cluster.stop(0);
+            cluster.start(0);
+            assert!(!cluster.published(0).fenced && served(cluster, 0) == stopped.keys, "{what}");
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Reads what remains of a corrupt log: all of it if one bit has flipped, or else the parts around the damage.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use super::{
+    Wal, WalContents, WalError,
+    format::{Position, correct_batch, correct_header},
+    recover::Scope,
+    segment,
+};
+use crate::flip;
+use crate::vfs::{File, Vfs};
+
+/// A bit whose correction makes a corrupt log valid. See [`flip`] for how far that can be trusted.
+pub struct FlippedBit {
+    path: PathBuf,
+    offset: u64,
+    /// The corrected byte.
+    byte: u8,
+    /// The log as it is after the correction.
+    pub contents: WalContents,
+}
+
+impl FlippedBit {
+    /// Searches for the cause of `error`, which reading the log in `dir` returned. Changes nothing.
+    pub fn find(vfs: &dyn Vfs, dir: &Path, error: &WalError) -> Option<Self> {
+        let (path, at) = place(error)?;
+        let base = vfs.open_read_only(path).ok()?;
+        let mut bytes = vec![0; base.len().ok()?.saturating_sub(at.offset).min(flip::BYTES_MAX as u64) as usize];
+        base.read_exact(&mut bytes, at.offset).ok()?;
+        let bit = match at.offset {
+            0 => correct_header(&mut bytes)?,
+            _ => correct_batch(&mut bytes, at, Wal::identity(vfs, dir).ok()??.salt)?,
+        };
+        let (offset, byte) = (at.offset + bit as u64 / 8, bytes[bit / 8]);
+        let file: Arc<dyn File> = Arc::new(Corrected { base, offset, byte });
+        let contents = WalContents::read(vfs, dir, Scope::Replacing(path, &file)).ok()?;
+        Some(Self { path: path.to_owned(), offset, byte, contents })
+    }
+
+    /// Durably corrects the bit in its file.
+    pub fn correct(&self, vfs: &dyn Vfs) -> Result<(), WalError> {
+        let write = |file: Arc<dyn File>| file.write_at(&[&[self.byte]], self.offset).and_then(|()| file.sync_data());
+        vfs.open(&self.path).and_then(write).map_err(WalError::io("correct", &self.path))
+    }
+}
+
+impl WalContents {
+    /// Reads the batches before the damage that `error` reports. Later ones may have overridden their entries.
+    pub fn before(vfs: &dyn Vfs, dir: &Path, error: &WalError) -> Option<Self> {
+        Self::read(vfs, dir, Scope::Before(place(error)?.1)).ok()
+    }
+
+    /// Reads the batches after the damage. Compressed entries are unreadable until the next stream begins.
+    pub fn after(vfs: &dyn Vfs, dir: &Path, error: &WalError) -> Option<Self> {
+        Self::read(vfs, dir, Scope::After(place(error)?.1)).ok()
+    }
+}
+
+fn place(error: &WalError) -> Option<(&Path, Position)> {
+    let (file, offset) = match error {
+        WalError::Corrupt { file, offset, .. } => (file, *offset),
+        // No checksum covers the format. A newer release also raises the format of the data directory.
+        WalError::NewerFormat { file, .. } => (file, 0),
+        _ => return None,
+    };
+    Some((file, Position { sequence: segment::sequence_of(file.file_name()?.to_str()?)?, offset }))
+}
+
+/// A read-only file with one byte replaced.
+struct Corrected {
+    base: Arc<dyn File>,
+    offset: u64,
+    byte: u8,
+}
+
+impl File for Corrected {
+    fn len(&self) -> io::Result<u64> {
+        self.base.len()
+    }
+
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        let count = self.base.read_at(buf, offset)?;
+        if let Some(byte) = self.offset.checked_sub(offset).and_then(|at| buf.get_mut(at as usize)) {
+            *byte = self.byte;
+        }
+        Ok(count)
+    }
+
+    fn write_at(&self, _data: &[&[u8]], _offset: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn set_len(&self, _len: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn allocate(&self, _len: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
