@@ -98,7 +98,15 @@ fn a_member_whose_log_failed_on_a_full_disk_serves_reads_and_then_resumes() {
         });
         set_faults(&member, &format!("{fault} {}\n", rustix::io::Errno::NOSPC.raw_os_error()));
         until("a write to fail", || member.ctl(&["del", "missing"]).is_err());
-        member.await_log("this member restarts itself once there is free space");
+        // A write that follows an unsynced seal goes through the page cache, so its failure leaves the log usable.
+        let is_waiting = || fault == "write_error" && member.log().contains("log is waiting for free space");
+        let has_failed = || member.log().contains("this member restarts itself once there is free space");
+        until("the log to wait or fail", || is_waiting() || has_failed());
+        if is_waiting() {
+            set_faults(&member, "write_error 0\n");
+            member.await_log("the write-ahead log has resumed");
+            continue;
+        }
         member.await_output(&["get", "before", "--consistency=s"], |printed| printed.contains("kept"));
         // A restart would not help yet, so nothing asks for one.
         let page = |path| member.http_get(path).expect("a page");
