@@ -148,9 +148,11 @@ impl Archiver {
         if awaits_archive(&published) {
             shared.testified = Some((published.term, published.leader));
         }
+        let lacks_term = awaits_term(&published) && shared.has_read_term != Some(true);
         drop(shared);
         let result = match leads(&published) {
             _ if published.history.stop.is_some() => Ok(false),
+            _ if lacks_term => self.testify_term(&published).map(|()| false).map_err(Into::into),
             _ if awaits_archive(&published) => self.testify(&published).map(|()| false).map_err(Into::into),
             true => self.lead(&mut stream, published.term),
             false => self.follow(&mut stream.follower, &published).map(|()| false),
@@ -172,6 +174,9 @@ impl Archiver {
             return false;
         }
         let shared = self.shared();
+        if awaits_term(&published) {
+            return shared.has_read_term.is_none() || self.inquiry.is_retry_due();
+        }
         if !leads(&published) {
             let has_news = shared.testified != Some((published.term, published.leader));
             return awaits_archive(&published) && (has_news || self.inquiry.is_retry_due());
@@ -244,6 +249,12 @@ fn may_write(published: &Published) -> bool {
 /// Returns whether the node needs to know what the archive shows about its history.
 fn awaits_archive(published: &Published) -> bool {
     published.history.awaits_archive && published.history.history.is_decided()
+}
+
+/// Returns whether the member was restored, and its cluster has yet to elect a leader.
+fn awaits_term(published: &Published) -> bool {
+    let status = &published.history;
+    status.awaits_archive && status.stop.is_none() && status.history.is_restored() && !status.history.is_decided()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

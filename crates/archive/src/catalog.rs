@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::layout::{self, BaseName, ChunkName};
 use crate::records::{self, FORMAT, Head, Manifest, Mark, Timeline};
-use crate::store::Object;
+use crate::store::{Object, StoreErrorKind};
 use crate::succession::{self, Claim};
 use crate::{Error, Store};
 
@@ -219,5 +219,18 @@ fn tolerate<T>(read: Result<Option<T>, Error>, problems: &mut Vec<Error>) -> Res
             Ok(None)
         }
         read => read,
+    }
+}
+
+/// Explains the risk of restoring an archive for which [`is_substitute`] holds.
+pub const SUBSTITUTE: &str = "this archive began in place of a missing one, which may have newer data; mount the backup \
+                              volume or, if that archive is gone for good, delete timelines/missing.txt from this one";
+
+/// Returns whether the archive began in place of a missing one, and no operator has accepted that.
+pub fn is_substitute(store: &dyn Store) -> Result<bool, Error> {
+    match store.read(layout::MISSING) {
+        Ok(_) => Ok(true),
+        Err(error) if error.kind == StoreErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error.into()),
     }
 }

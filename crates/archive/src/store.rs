@@ -17,6 +17,11 @@ pub trait Store: Send + Sync {
     /// including it. A missing directory is empty.
     fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError>;
 
+    /// Like `list`, and calls `on_page` after each response that leaves the listing incomplete.
+    fn list_paged(&self, dir: &str, after: Option<&str>, _on_page: &dyn Fn()) -> Result<Vec<Object>, StoreError> {
+        self.list(dir, after)
+    }
+
     /// Streams an object. A later read error wraps a [`StoreError`].
     fn read(&self, path: &str) -> Result<Box<dyn Read + Send>, StoreError>;
 

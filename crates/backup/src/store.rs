@@ -42,7 +42,7 @@ pub fn open(location: &Location, access: Access) -> Result<Arc<dyn Store>, Strin
 /// The operations in which a directory and S3 differ. Every path has passed [`validate`].
 trait Backend: Send + Sync {
     /// Returns the objects in any order, or fails if it cannot tell that it found them all.
-    fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, Failure>;
+    fn list(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, Failure>;
     fn read(&self, path: &str) -> Result<Box<dyn Download>, Failure>;
     fn write(&self, path: &str, data: Bytes, mode: Mode) -> Result<(), Failure>;
     /// Returns the size of every part of an upload but the last.
@@ -119,8 +119,12 @@ impl Client {
 
 impl Store for Client {
     fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
+        self.list_paged(dir, after, &|| {})
+    }
+
+    fn list_paged(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, StoreError> {
         let valid = if dir.is_empty() { Ok(()) } else { validate(dir) };
-        let listed = valid.and_then(|()| self.patience.retry(|| self.backend.list(dir, after)));
+        let listed = valid.and_then(|()| self.patience.retry(|| self.backend.list(dir, after, on_page)));
         let mut objects = listed.map_err(|failure| failure.of("list", dir))?;
         objects.retain(|object| Some(&*object.path) > after);
         objects.sort_unstable_by(|a, b| a.path.cmp(&b.path));

@@ -451,7 +451,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         || history.is_restored() && last.0 == bootstrap::BOOTSTRAP_TERM;
     let patience = match is_new || applied_state.is_migrating() {
         // The archive may still show that the cluster had reached a higher term.
-        true if history.is_decided() && !applied_state.is_migrating() => {
+        true if (history.is_decided() || history.is_restored()) && !applied_state.is_migrating() => {
             Patience { archive_ms: start.patience.archive_ms, ..Patience::default() }
         }
         true => Patience { archive_ms: start.patience.archive_ms.map(|_| 0), ..Patience::default() },

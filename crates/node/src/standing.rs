@@ -65,6 +65,8 @@ pub struct ArchiveEvidence {
     pub successor: Option<Successor>,
     /// The highest archived term under the member's cluster ID, if the cluster has just been restored or forced.
     pub previous_term: u64,
+    /// Whether only `previous_term` was read, because the member's history has no ID to compare yet.
+    pub is_term_only: bool,
 }
 
 #[derive(Copy, Clone, Debug)]

@@ -32,7 +32,6 @@ impl Target {
     pub(crate) fn restore(
         &self,
         (): &(),
-        _: bool,
         _: &Arc<dyn Vfs>,
         _: &Path,
         _: &Start,

@@ -41,7 +41,7 @@ impl Archiver {
     /// Decides whether the cluster's earlier archive is missing. `is_empty` says that the store has no timeline.
     pub(super) fn check_presence(&self, is_empty: bool) -> Result<(), Error> {
         let has_archived = self.options.has_archived || self.shared().has_archived;
-        let is_missing = is_empty && has_archived || self.has_note()?;
+        let is_missing = is_empty && has_archived || catalog::is_substitute(&*self.store)?;
         let mut shared = self.shared();
         if !std::mem::replace(&mut shared.is_missing, is_missing) && is_missing {
             shared.warn(format!(
@@ -66,19 +66,12 @@ impl Archiver {
         }
         let check = || require_unchanged(catalog::numbers(&*self.store).map(|numbers| numbers.is_empty()));
         match self.store.put_checked(layout::MISSING, NOTE.into(), &check) {
-            Err(error) if may_be_write_once(&error) && self.has_note()? => {}
+            Err(error) if may_be_write_once(&error) && catalog::is_substitute(&*self.store)? => {}
             written => written?,
         }
         let mut shared = self.shared();
         shared.lost_ms = Some(shared.clock.now_ms);
         Ok(())
-    }
-
-    fn has_note(&self) -> Result<bool, StoreError> {
-        match self.store.read(layout::MISSING) {
-            Err(error) if error.kind == StoreErrorKind::NotFound => Ok(false),
-            read => read.map(|_| true),
-        }
     }
 }
 

@@ -32,7 +32,7 @@ struct State {
     /// The responses so far: a few small ones for each timeline. The only error that is kept is "not found".
     listings: BTreeMap<(String, Option<String>), Vec<Object>>,
     records: BTreeMap<String, Result<Bytes, StoreError>>,
-    /// The bytes of chunks that this attempt has read. They are too large to keep.
+    /// The bytes of chunks and the pages of listings that this attempt has read.
     streamed: usize,
     /// The most responses and bytes of any attempt, and when that was reached.
     furthest: (usize, usize),
@@ -113,7 +113,7 @@ impl Store for Inquiry {
         if let Some(known) = lock(&self.state).listings.get(&key) {
             return Ok(known.clone());
         }
-        let listed = self.store.list(dir, after)?;
+        let listed = self.store.list_paged(dir, after, &|| self.advance(|state| state.streamed += 1))?;
         self.advance(|state| drop(state.listings.insert(key, listed.clone())));
         Ok(listed)
     }

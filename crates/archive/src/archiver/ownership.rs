@@ -100,6 +100,15 @@ impl Archiver {
         Ok(())
     }
 
+    /// Tells a restored member, before its first election, which term its cluster ID has reached.
+    pub(super) fn testify_term(&self, published: &Published) -> Result<(), Error> {
+        self.shared().has_read_term = Some(false);
+        let previous_term = self.inquiry.attempt(|store| highest_term(store, published.cluster_id))?;
+        self.shared().has_read_term = Some(true);
+        self.source.testify(ArchiveEvidence { previous_term, is_term_only: true, ..ArchiveEvidence::default() });
+        Ok(())
+    }
+
     fn read_evidence(store: &dyn Store, published: &Published) -> Result<ArchiveEvidence, Error> {
         let mut entries = Entries::read(store, published, true)?;
         let Succession { guests, .. } = Succession::of(&entries.claims());
@@ -118,7 +127,7 @@ impl Archiver {
         }
         let is_recovered = ends.is_empty() && cause(published.history.history) != Cause::Bootstrap;
         let previous_term = if is_recovered { highest_term(store, published.cluster_id)? } else { 0 };
-        Ok(ArchiveEvidence { ends, is_confirmed: false, successor: entries.successor(), previous_term })
+        Ok(ArchiveEvidence { ends, successor: entries.successor(), previous_term, ..ArchiveEvidence::default() })
     }
 
     /// Returns whether another history has taken the place of this member's.

@@ -77,6 +77,8 @@ pub(super) struct Shared {
     pub(super) attempted_term: u64,
     /// The term and leader when this member last tried to tell its node about the archive.
     pub(super) testified: Option<(u64, u64)>,
+    /// Whether a restored member has read the previous term, or `None` before its first attempt.
+    pub(super) has_read_term: Option<bool>,
     pub(super) is_sync_requested: bool,
     /// When the timeline's record was found to be gone. The next timeline reports that as a gap.
     pub(super) lost_ms: Option<u64>,
@@ -108,6 +110,7 @@ impl Shared {
             tenure: None,
             attempted_term: 0,
             testified: None,
+            has_read_term: None,
             is_sync_requested: false,
             lost_ms: None,
             has_archived: false,

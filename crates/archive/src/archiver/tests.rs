@@ -166,6 +166,10 @@ impl Hooked {
 }
 
 impl Store for Hooked {
+    fn list_paged(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, StoreError> {
+        self.list(dir, after).inspect(|listed| listed.chunks(1_000).skip(1).for_each(|_| on_page()))
+    }
+
     fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
         self.enter("list", dir).list(dir, after)
     }

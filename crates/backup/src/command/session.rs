@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cetera_archive::records::Timeline;
 use cetera_archive::restore::{Archive, Observer, Phase, Reader};
-use cetera_archive::{Cipher, Error};
+use cetera_archive::{Cipher, Error, catalog};
 use cetera_args::exit::Exit;
 use cetera_args::{Flag, Invocation};
 use cetera_storage::revlog::RevLogOptions;
@@ -63,10 +63,15 @@ impl Session {
     }
 
     pub(super) fn load(&self) -> Result<Archive, Exit> {
-        Archive::load(&self.store).map_err(|error| match error {
+        let archive = Archive::load(&self.store).map_err(|error| match error {
             Error::Store(error) => Exit::error(error),
             error => Exit::error(format!("{}: {error}", self.location)),
-        })
+        })?;
+        let has_warned = self.warnings.borrow().iter().any(|warning| warning == catalog::SUBSTITUTE);
+        if !has_warned && catalog::is_substitute(&self.store)? {
+            self.warn(catalog::SUBSTITUTE.to_owned());
+        }
+        Ok(archive)
     }
 
     pub(super) fn reader<'a>(&'a self, scratch: &'a Scratch) -> Reader<'a> {

@@ -45,7 +45,7 @@ impl S3 {
 }
 
 impl Backend for S3 {
-    fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, Failure> {
+    fn list(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, Failure> {
         let prefix = self.0.key(&if dir.is_empty() { String::new() } else { format!("{dir}/") });
         let (first, root) = (bucket::listing(&prefix), self.0.key(""));
         let mut request = after.iter().fold(first.clone(), |it, after| it.query("start-after", &self.0.key(after)));
@@ -67,6 +67,7 @@ impl Backend for S3 {
             if !tokens.insert(token) || tokens.len() == PAGES_MAX {
                 return Err(page::incomplete("its pages do not end"));
             }
+            on_page();
         }
     }
 

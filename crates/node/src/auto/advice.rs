@@ -8,6 +8,8 @@ use crate::conditions::{Condition, Finding};
 
 /// Precedes the advice in an applicant's report.
 pub(super) const NO_QUORUM: &str = "It cannot join, because the cluster has data but no quorum.";
+/// An applicant's report while it restores the backup.
+pub(super) const PREPARING: &str = "It is preparing to start the cluster, from the backup if there is one.";
 
 /// Recommends the newest copy. The reports of empty processes contribute what they have found in the backup.
 pub(super) fn recovery_advice(reports: &[&Report]) -> String {
@@ -16,6 +18,22 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
     if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
         return describe_conflict(holders[0], other);
     }
+    let names = holders.iter().map(|it| it.label()).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
+    let replaces_all = |test: fn(&Report, &Report) -> bool| {
+        !holders.is_empty() && reports.iter().any(|voter| holders.iter().all(|holder| test(voter, holder)))
+    };
+    if replaces_all(is_restoring) {
+        return format!(
+            "The voters are restoring the continuous backup, and no reachable member has newer data. Keep {names} \
+             running until the restore ends. Then stop {names}, move the data aside and start empty."
+        );
+    }
+    if replaces_all(was_restored) {
+        return format!(
+            "A restored cluster is starting, and {names} cannot join it with the old data. Once it has a leader, stop \
+             {names}, move the data aside and start empty."
+        );
+    }
     let backups = || reports.iter().filter_map(|report| report.backup.as_ref()).filter(|backup| backup.index > 0);
     let is_behind_backup = |member: &Report| {
         holders.iter().any(|it| it.archived_index > member.last_index)
@@ -23,9 +41,9 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
     };
     let recovery = match newest(&holders) {
         Some(member) if is_behind_backup(member) => format!(
-            "restore the continuous backup, which is newer than the log of any reachable member: first stop {}, move \
-             the data aside, and then follow the recovery guide",
-            holders.iter().map(|it| it.label()).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ")
+            "restore the continuous backup, which is newer than the log of any reachable member: first stop {names} \
+             and move the data aside. Then start {names} empty for an automatic restore, or restore manually as in \
+             the recovery guide"
         ),
         Some(member) => continue_from(member, backups().find(|backup| backup.compare(member).is_none())),
         None => "restore a backup".to_owned(),
@@ -42,6 +60,22 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
         advice += " No member has been able to compare the continuous backup, so check `cetera backup list` first.";
     }
     advice
+}
+
+/// Returns whether `voter` is restoring a backup that has all of `holder`'s data.
+fn is_restoring(voter: &Report, holder: &Report) -> bool {
+    let order = voter.backup.as_ref().and_then(|backup| backup.compare(holder));
+    voter.phase() == Phase::Empty
+        && (voter.problem == PREPARING || voter.origin != 0)
+        && order.is_some_and(Ordering::is_ge)
+}
+
+/// Returns whether `voter` awaits the first election after a restore that left the replica `holder` behind.
+fn was_restored(voter: &Report, holder: &Report) -> bool {
+    voter.phase() == Phase::Unstarted
+        && voter.history().is_restored()
+        && holder.is_replica()
+        && !voter.shares_history(holder)
 }
 
 /// Returns the member with the newest usable data.

@@ -10,7 +10,7 @@ use cetera_state::EMPTY_ORIGIN;
 use cetera_state::member::Member;
 
 use super::admission::{JoinReply, OTHER_PROCESS, Outcome, Policy, REPLICA_UNSUPPORTED};
-use super::advice::{NO_QUORUM, recovery_advice};
+use super::advice::{NO_QUORUM, PREPARING, recovery_advice};
 use super::compression::CompressionReport;
 use super::protection::check_founders;
 use super::report::{BackupEnd, Phase, Report, Silence, Survey, label, overlap};
@@ -84,8 +84,6 @@ pub struct Applicant {
     archived: Vec<Member>,
     /// Whether members with data but no leader held this process back in the last survey.
     needs_backup: bool,
-    /// See [`Applicant::has_witness`].
-    has_witness: bool,
     /// Whether the cluster is known to have existed.
     knows_data: bool,
     /// When the last preparation ended, and its origin or problem.
@@ -119,7 +117,6 @@ impl Applicant {
             learned,
             archived: Vec::new(),
             needs_backup: false,
-            has_witness: false,
             knows_data,
             prepared: None,
         }
@@ -148,11 +145,6 @@ impl Applicant {
     /// Returns whether the shell should read the backup, if there is one, and call [`Applicant::inspected`].
     pub fn needs_backup(&self) -> bool {
         self.needs_backup
-    }
-
-    /// Returns whether a member of the archived cluster confirms that it has no leader, and that it had a member here.
-    pub fn has_witness(&self) -> bool {
-        self.has_witness
     }
 
     /// Takes the end of the backup, or `None` if it has not been read.
@@ -188,7 +180,6 @@ impl Applicant {
         let holders = self.holders(survey);
         self.learn(&holders);
         self.needs_backup = false;
-        self.has_witness = holders.iter().any(|(_, it)| self.is_covered(it) && it.lists(&self.report.peer_urls));
         let decided = match holders.iter().all(|(_, holder)| self.is_covered(holder)) {
             true if self.plan.is_replica => Err(self.without_cluster(survey).to_owned()),
             true => self.bootstrap(survey, now_ms),
@@ -365,16 +356,25 @@ impl Applicant {
 
     /// Fails if a known member that the list omits does not respond, because it may have the newest data.
     fn check_omitted(&self, survey: &Survey) -> Result<(), String> {
-        let is_silent = |url: &String| survey.of(std::slice::from_ref(url)).is_err();
-        let learned = self.learned.iter().filter(|(url, _)| is_silent(url)).map(|(_, name)| name.clone());
-        let archived = self.archived.iter().filter(|member| survey.of(&member.peer_urls).is_err());
-        match learned.chain(archived.map(|member| label(&member.name, member.id))).min() {
-            Some(name) => Err(format!(
+        let silence = |url: &String| survey.of(std::slice::from_ref(url)).err();
+        let learned = self.learned.iter().filter_map(|(url, name)| Some((name.clone(), silence(url)?)));
+        let archived =
+            self.archived.iter().filter_map(|it| Some((label(&it.name, it.id), survey.of(&it.peer_urls).err()?)));
+        match learned.chain(archived).min_by(|one, other| one.0.cmp(&other.0)) {
+            Some((name, Silence::Unsupported)) => Err(format!(
+                "It is waiting for {name}, which runs etcd or an older release and may have newer data than any \
+                 backup. Upgrade {name}, or restore a backup manually."
+            )),
+            Some((name, Silence::Misdirected)) => Err(format!(
+                "It is waiting for {name}, which may have newer data than any backup. The process at its address \
+                 responds with another peer URL, so correct that URL or the DNS record, or restore a backup manually."
+            )),
+            Some((name, Silence::Unreachable)) => Err(format!(
                 "It is waiting for {name}, which is unreachable and may have newer data than any backup. Start {name}, \
                  on an empty data directory if its data is lost. If its host is gone for good, restore a backup \
                  manually."
             )),
-            None if self.callers.keys().any(is_silent) => Err(UNKNOWN_CALLER.to_owned()),
+            None if self.callers.keys().any(|url| silence(url).is_some()) => Err(UNKNOWN_CALLER.to_owned()),
             None => Ok(()),
         }
     }
@@ -422,8 +422,8 @@ impl Applicant {
 }
 
 const LOOKING: &str = "It is looking for its cluster.";
-const UNKNOWN_CALLER: &str = "It is waiting, because a member that --initial-cluster omits is unreachable but has called \
-                              it. Its log has that member's address. Make it reachable, or stop it.";
-const PREPARING: &str = "It is preparing to start the cluster, from the backup if there is one.";
+const UNKNOWN_CALLER: &str = "It is waiting, because a member that --initial-cluster omits has called it, but is \
+                              unreachable or does not report its state. Its log has that member's address. \
+                              Make it reachable, upgrade it, or stop it.";
 const MIGRATING: &str = "Members do not join automatically during a migration from etcd. Remove any member that it \
                          replaces, add it manually, and start it with --initial-cluster-state=existing.";

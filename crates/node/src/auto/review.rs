@@ -77,7 +77,7 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
 /// Returns whether `peer`, which the member at `urls` has in `--initial-cluster`, serves a second store. A member
 /// without `auto` reports that.
 pub fn is_rival(own: &Report, urls: &[String], peer: &Report) -> bool {
-    peer.leader != 0 && !peer.shares_history(own) && (peer.lists(urls) || own.history().is_restored())
+    peer.leader != 0 && !peer.shares_history(own) && peer.lists(urls)
 }
 
 /// Returns whether most voters follow `leader` with sound data, not counting `own`.

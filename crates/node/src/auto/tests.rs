@@ -418,3 +418,50 @@ fn the_advice_recommends_the_newest_copy() {
         assert!(advice.contains(text), "{text}: {advice}");
     }
 }
+
+#[test]
+fn the_advice_does_not_interrupt_a_restore() {
+    let holder = Report { last_term: 3, ..report(1, 0) };
+    for (index, is_covered) in [(8, false), (9, true), (10, true)] {
+        let empty = Report { backup: Some(BackupEnd::of(&holder, 3, index, 0)), ..request("m3", "http://m3") };
+        for voter in [Report { problem: advice::PREPARING.into(), ..empty.clone() }, Report { origin: 77, ..empty }] {
+            let advice = advice::recovery_advice(&[&holder, &voter]);
+            assert_eq!(advice.contains("Keep m1 running"), is_covered, "{advice}");
+            assert_eq!(advice.contains("continue from") || advice.contains("first stop"), !is_covered, "{advice}");
+        }
+    }
+}
+
+#[test]
+fn only_a_cluster_that_lists_a_restored_member_is_its_rival() {
+    let own = Report { origin: 77, ..report(1, 1) };
+    assert!(is_rival(&own, &member(1).peer_urls, &report(2, 2)));
+    assert!(!is_rival(&own, &member(4).peer_urls, &report(2, 2)));
+}
+
+#[test]
+fn a_wait_for_an_omitted_member_names_the_cause() {
+    for (silence, text) in [
+        (Silence::Unreachable, "Start m4"),
+        (Silence::Unsupported, "Upgrade m4"),
+        (Silence::Misdirected, "another peer URL"),
+    ] {
+        let plan = Plan {
+            members: vec![member(1)],
+            own: member(1),
+            cluster_id: CLUSTER,
+            token: 0,
+            may_bootstrap: true,
+            was_removed: false,
+            election_ms: 1,
+            is_replica: false,
+        };
+        let mut applicant = Applicant::new(plan, 1, 0);
+        let omitted = Member { client_urls: vec!["http://c4".into()], ..member(4) };
+        applicant.staged(BackupEnd::default(), vec![member(1), omitted]);
+        let mut survey = survey(std::slice::from_ref(applicant.report()));
+        survey.insert("http://m4".into(), Err(silence));
+        assert_eq!(applicant.decide(&survey, 10), Step::Wait);
+        assert!(applicant.report().problem.contains(text), "{}", applicant.report().problem);
+    }
+}

@@ -39,7 +39,12 @@ impl Node {
         if archive.previous_term > self.group.term() && self.mode == Mode::Running {
             self.group.raise_term(term_after(archive.previous_term));
         }
-        self.evidence.archive = Some(archive);
+        if archive.is_term_only {
+            // The election may begin. The comparison follows once the history has an ID.
+            self.evidence.patience.archive_ms = Some(0);
+        } else {
+            self.evidence.archive = Some(archive);
+        }
         self.settle_standing(effects);
     }
 

@@ -36,6 +36,8 @@ impl Group {
     pub fn raise_term(&mut self, term: u64) {
         if term > self.term() {
             self.raw.raft.become_follower(term, raft::INVALID_ID);
+            // A term without a vote for itself would mean that this member has followed a leader.
+            self.raw.raft.vote = self.raw.raft.id;
             self.randomize_election_timeout();
         }
     }

@@ -186,8 +186,7 @@ impl Application<'_> {
                         none, change --backup-url."
                 .to_owned());
         }
-        let restored =
-            staging().and_then(|staging| backup.restore(&archive, applicant.has_witness(), self.vfs, &staging, start));
+        let restored = staging().and_then(|staging| backup.restore(&archive, self.vfs, &staging, start));
         let (origin, end, members) = restored.map_err(|error| failed("restore", error))?;
         if !is_requested {
             applicant.staged(end, members);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cetera_archive::records::Mark;
 use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
 use cetera_archive::succession::silence_ms;
-use cetera_archive::{Error, Flags};
+use cetera_archive::{Error, Flags, Store, catalog};
 use cetera_backup::Access;
 use cetera_log as log;
 use cetera_net::clock;
@@ -51,8 +51,8 @@ impl Target {
         if thread.is_none() && finished.is_none_or(|at| at.elapsed() >= INSPECTION_INTERVAL) {
             let store = Arc::clone(&self.store);
             let read = move || {
-                let archive = Archive::find(store.as_ref());
-                let end = archive.and_then(|it| it.as_ref().map_or(Ok(BackupEnd::default()), restore::latest));
+                let latest = |archive: Archive| restore::latest(&archive).map_err(|error| error.to_string());
+                let end = find(store.as_ref()).and_then(|it| it.map_or(Ok(BackupEnd::default()), latest));
                 if let Err(error) = &end {
                     log::warning!("cannot compare the backup with the surviving members", "error" = log::Shown(error));
                 }
@@ -65,7 +65,7 @@ impl Target {
 
     /// Returns `None` if no cluster has written to the store.
     pub(crate) fn find_archive(&self) -> Result<Option<Archive>, String> {
-        let archive = Archive::find(self.store.as_ref()).map_err(|error| error.to_string())?;
+        let archive = find(self.store.as_ref())?;
         // A mount point that lacks its file system is empty too.
         if let (None, Some(dir)) = (&archive, &self.directory) {
             let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
@@ -80,12 +80,11 @@ impl Target {
     pub(crate) fn restore(
         &self,
         archive: &Archive,
-        has_witness: bool,
         vfs: &Arc<dyn Vfs>,
         dir: &Path,
         start: &Start,
     ) -> Result<(u64, BackupEnd, Vec<Member>), String> {
-        let quiet_until = self.watch_owner(archive, has_witness)?;
+        let quiet_until = self.watch_owner(archive)?;
         let left = quiet_until.saturating_duration_since(Instant::now());
         if left > SLEEP_MAX {
             return Err(format!("waiting another {} s to confirm that no cluster still writes to it", left.as_secs()));
@@ -103,7 +102,7 @@ impl Target {
         let created = restore::create_member(&reader, archive, dir, start).map_err(explain)?;
         check_list(&created.members, &start.initial_members)?;
         std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
-        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?, has_witness)?;
+        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?)?;
         log::info!(
             "restored the backup; waiting for the other members to restore the same point",
             "timeline" = u64::from(created.timeline),
@@ -115,7 +114,7 @@ impl Target {
 
     /// Returns when the archive's owner will have been silent for long enough. Fails if it has written since this
     /// process first looked, even if it has stopped since.
-    fn watch_owner(&self, archive: &Archive, has_witness: bool) -> Result<Instant, String> {
+    fn watch_owner(&self, archive: &Archive) -> Result<Instant, String> {
         let contenders = archive.contenders();
         let ends: Vec<_> = contenders.iter().map(|catalog| (catalog.number, catalog.reach())).collect();
         let mut watch = self.watch.borrow_mut();
@@ -124,10 +123,21 @@ impl Target {
         watch.ends.as_ref().ok_or(IN_USE)?;
         let interval_ms = self.settings.interval.as_millis().try_into().unwrap_or(u64::MAX);
         let wait_ms = contenders.last().map_or(0, |catalog| silence_ms(catalog.head.as_ref(), interval_ms));
-        // If one of its own members reports the outage, one missed head of the usual three confirms it.
-        let wait_ms = if has_witness { wait_ms / 3 } else { wait_ms };
         let wait_ms = wait_ms.max(archive.unconfirmed_ms(clock::unix_ms()));
         watch.since.checked_add(Duration::from_millis(wait_ms)).ok_or_else(|| IN_USE.to_owned())
+    }
+}
+
+fn find(store: &dyn Store) -> Result<Option<Archive>, String> {
+    let archive = Archive::find(store).map_err(|error| error.to_string())?;
+    refuse_substitute(store).map(|()| archive)
+}
+
+/// Rejects an archive that began in place of a missing one, which may have returned and received later writes.
+pub(super) fn refuse_substitute(store: &dyn Store) -> Result<(), String> {
+    match catalog::is_substitute(store).map_err(|error| error.to_string())? {
+        true => Err(catalog::SUBSTITUTE.to_owned()),
+        false => Ok(()),
     }
 }
 

@@ -10,7 +10,7 @@ use cetera_log as log;
 use cetera_node::recovery::Start;
 use cetera_storage::vfs::Vfs;
 
-use super::restore::Warnings;
+use super::restore::{Warnings, refuse_substitute};
 use super::target::Target;
 
 /// The source of a new cluster's data. Only [`Seed::restore`] reads it, so it may be deleted afterward.
@@ -60,9 +60,9 @@ impl Seed {
                     log: start.log,
                     observer: &Warnings,
                 };
-                let created = Archive::load(store.as_ref())
-                    .and_then(|archive| restore::create_member_at(&reader, &archive, *point, dir, start))
-                    .map_err(explain)?;
+                let archive = Archive::load(store.as_ref()).map_err(explain)?;
+                refuse_substitute(store.as_ref())?;
+                let created = restore::create_member_at(&reader, &archive, *point, dir, start).map_err(explain)?;
                 log::info!(
                     "restored the backup; waiting for the other members to restore the same point",
                     "timeline" = u64::from(created.timeline),

@@ -31,26 +31,41 @@ pub(super) fn watch(node: &NodeHandle, config: &Config) -> Result<(), String> {
 }
 
 fn run(node: &NodeHandle, own_urls: &[String], peers: &[String]) {
-    let (mut changed, mut seen) = (Instant::now(), None);
+    let (mut changed, mut conflict) = (Instant::now(), Conflict::default());
     while !node.has_ended() {
         let own = report_in(node, node.request(Event::Report, REPORT_TIMEOUT));
-        let had_rival = seen.is_some();
-        if let Some(url) = own.and_then(|own| find(&own, own_urls, peers)) {
-            if seen.replace(Instant::now()).is_none() {
+        let rival = own.and_then(|own| find(&own, own_urls, peers));
+        if conflict.observe(rival.is_some(), Instant::now()) {
+            if let Some(url) = rival {
                 log::error!(
                     "a peer in --initial-cluster runs a different cluster, so clients can write to two separate stores",
                     "remote-peer-url" = url,
                     "hint" = "run `cetera status`"
                 );
             }
-        } else {
-            seen.take_if(|at| at.elapsed() >= LINGER);
-        }
-        if seen.is_some() != had_rival {
-            node.send(Event::Rival(seen.is_some()));
+            node.send(Event::Rival(conflict.is_active));
             changed = Instant::now();
         }
-        node.wait_for_end((changed.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX));
+        let longest = if conflict.first_miss.is_some() { PAUSE_MIN } else { PAUSE_MAX };
+        node.wait_for_end((changed.elapsed() / 10).clamp(PAUSE_MIN, longest));
+    }
+}
+
+#[derive(Default)]
+struct Conflict {
+    is_active: bool,
+    /// Since when the checks have not found the rival of an active conflict.
+    first_miss: Option<Instant>,
+}
+
+impl Conflict {
+    /// Takes the result of a check, and returns whether the conflict began or ended.
+    fn observe(&mut self, has_rival: bool, now: Instant) -> bool {
+        let since = self.first_miss.unwrap_or(now);
+        let lingers = self.is_active && !has_rival && now.duration_since(since) < LINGER;
+        self.first_miss = lingers.then_some(since);
+        let was_active = std::mem::replace(&mut self.is_active, has_rival || lingers);
+        was_active != self.is_active
     }
 }
 
@@ -69,4 +84,17 @@ fn find(own: &Report, own_urls: &[String], peers: &[String]) -> Option<String> {
         }
         Err(_) => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_miss_after_a_long_pause_does_not_end_a_conflict() {
+        let (mut conflict, start) = (Conflict::default(), Instant::now());
+        let checks = [(0, true), (10, false), (11, true), (21, false), (23, false), (24, false), (25, false)];
+        let changes = checks.map(|(at, has_rival)| conflict.observe(has_rival, start + Duration::from_secs(at)));
+        assert_eq!(changes, [true, false, false, false, false, true, false]);
+    }
 }

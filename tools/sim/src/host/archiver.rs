@@ -252,7 +252,11 @@ impl Host {
             let evidence = if stops_outdated {
                 evidence
             } else {
-                ArchiveEvidence { previous_term: evidence.previous_term, ..Default::default() }
+                ArchiveEvidence {
+                    previous_term: evidence.previous_term,
+                    is_term_only: evidence.is_term_only,
+                    ..Default::default()
+                }
             };
             core.trace.say(core.now_us, &name, || format!("BACKUP {evidence:x?}"));
             self.send(Event::Archive(evidence.into()), core);

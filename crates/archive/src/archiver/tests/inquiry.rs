@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::World;
 use crate::archiver::Options;
 use crate::store::{Faults, StoreErrorKind};
+use crate::{Store as _, layout};
 
 fn restart(world: &World, faults: Faults) -> Arc<World> {
     let world = World::with(world.cluster.clone(), world.store.fork(), Options::default());
@@ -57,5 +58,33 @@ fn only_a_recovered_cluster_learns_the_term_of_its_id() {
         let world = restart(&world, Faults::default());
         inquire(&world);
         assert_eq!(world.member(1).lock().evidence.take().unwrap().previous_term, term);
+    }
+}
+
+#[test]
+fn each_page_of_a_listing_is_progress() {
+    let progress = |heads| {
+        let world = World::running(Options::default());
+        let head = world.store.get(&layout::head(1)).unwrap();
+        (1..=heads).for_each(|number| world.store.put(&layout::numbered_head(1, number), head.clone()).unwrap());
+        let world = restart(&world, Faults::default());
+        inquire(&world);
+        world.member(1).lock().progress
+    };
+    assert_eq!(progress(3_500), progress(500) + 3);
+}
+
+#[test]
+fn restored_members_learn_the_term_before_their_first_election() {
+    let world = World::running(Options::default());
+    world.cluster.lock().history.origin = 77;
+    world.cluster.lock().history.id = 0;
+    let world = restart(&world, Faults { failed_percent: 60, ..Faults::default() });
+    for (id, is_term_only) in [(0, true), (8, false)] {
+        world.cluster.lock().history.id = id;
+        inquire(&world);
+        let evidence = world.member(1).lock().evidence.take().unwrap();
+        assert_eq!((evidence.previous_term, evidence.is_term_only), (2, is_term_only));
+        world.store.set_faults(Faults::default());
     }
 }

@@ -121,7 +121,10 @@ fn each_page_of_a_listing_has_its_own_timeout() {
     let server = S3Double::start(Behavior { marker_pages: 25, ..Behavior::default() }).unwrap();
     let store = client(&server.url(), Access::Write, &S3Double::CREDENTIALS, 20 * S3Double::MARKER_DELAY).unwrap();
     open(&server.url()).put("a/1", Bytes::new()).unwrap();
-    assert_eq!(paths(&store, "a", None), ["a/1"]);
+    let pages = std::cell::Cell::new(0);
+    let listed = store.list_paged("a", None, &|| pages.set(pages.get() + 1)).unwrap();
+    assert_eq!((listed.len(), &*listed[0].path), (1, "a/1"));
+    assert!(pages.get() >= 25, "{pages:?}");
 }
 
 #[test]

@@ -142,3 +142,43 @@ fn an_automatic_restore_never_replaces_a_newer_replica() {
     site.ask_to_force(REPLICA);
     site.assert_value(0, "latest", "replicated");
 }
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn several_members_never_serve_the_term_of_an_old_snapshot() {
+    let site = Site::with_backup(2);
+    let (file, mut term) = (site.hosts.dir.path().join("first.db"), header(&site, "raft_term"));
+    site.hosts[0].ok(&["snapshot", "save", &file.to_string_lossy()]);
+    for timeline in 1..3 {
+        let head = site.hosts.dir.path().join(format!("backup/{timeline:08}/head.json"));
+        until("the term to be archived", || head.exists());
+        for member in &site.hosts[..2] {
+            member.wipe();
+            let (url, list) = (member.peer_url(), listing(&site.hosts[..2]));
+            let identity = ["--name", member.name(), "--initial-advertise-peer-urls", &url, &list];
+            run(Cetera.restore(&file).args(identity).arg("--data-dir").arg(member.data_dir())).expect("restored");
+        }
+        (0..2).for_each(|at| site.start(at, &[]));
+        site.hosts[0].await_ready();
+        let before = std::mem::replace(&mut term, header(&site, "raft_term"));
+        assert!(term > before + 500, "{before}, then {term}");
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn an_archive_that_replaced_a_missing_one_is_not_restored_automatically() {
+    let site = Site::with_backup(1);
+    site.put_and_restore(0, "archived");
+    site.hosts[0].wipe();
+    let note = site.hosts.dir.path().join("backup/timelines/missing.txt");
+    std::fs::write(&note, "missing").expect("write the note");
+    let listed = Command::new(CETERA).args(["backup", "list", &site.url()]).output().expect("the binary runs");
+    assert!(String::from_utf8_lossy(&listed.stderr).contains("in place of a missing one"), "{listed:?}");
+    site.start(0, &["--backup-auto-restore"]);
+    site.hosts[0].await_log("in place of a missing one");
+    site.await_status(0, "cannot access the backup");
+    std::fs::remove_file(note).expect("delete the note");
+    site.start(0, &["--backup-auto-restore"]);
+    site.assert_value(0, "latest", "archived");
+}
