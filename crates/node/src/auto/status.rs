@@ -340,6 +340,9 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>
     let Some(newest) = holders.clone().max_by_key(|report| report.rank()) else {
         let describe = |report: &&Report| match report.phase() {
             Phase::Empty => describe_empty(report),
+            _ if report.history().is_restored() => {
+                format!("{} has restored data, and is waiting for the other initial members.", report.label())
+            }
             _ => format!("{} is waiting for the other initial members.", report.label()),
         };
         let summary = "The cluster is not available: no reachable member has data to serve.".to_owned();

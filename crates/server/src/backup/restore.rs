@@ -33,34 +33,51 @@ pub(super) struct Watch {
     ends: Option<Vec<(u32, Option<Mark>)>>,
 }
 
+impl Watch {
+    /// Begins with an archive that has just been read.
+    fn begin(archive: &Archive) -> Watch {
+        let ends = archive.contenders().iter().map(|catalog| (catalog.number, catalog.reach())).collect();
+        Watch { since: Instant::now(), ends: Some(ends) }
+    }
+}
+
 /// The state of [`Target::poll_end`].
 #[derive(Default)]
 pub(super) struct Inspection {
-    thread: Option<JoinHandle<Option<BackupEnd>>>,
+    thread: Option<JoinHandle<Option<Reading>>>,
     finished: Option<Instant>,
-    end: Option<BackupEnd>,
+    last: Option<Reading>,
+}
+
+#[derive(Default)]
+struct Reading {
+    end: BackupEnd,
+    watch: Option<Watch>,
 }
 
 impl Target {
     /// Returns the end of the archive as last read. Another thread reads it, so that a slow store cannot delay a join.
     pub(crate) fn poll_end(&self) -> Option<BackupEnd> {
-        let Inspection { thread, finished, end } = &mut *self.inspection.borrow_mut();
+        let Inspection { thread, finished, last } = &mut *self.inspection.borrow_mut();
         if let Some(thread) = thread.take_if(|thread| thread.is_finished()) {
-            (*end, *finished) = (thread.join().ok().flatten().or(end.take()), Some(Instant::now()));
+            (*last, *finished) = (thread.join().ok().flatten().or(last.take()), Some(Instant::now()));
         }
         if thread.is_none() && finished.is_none_or(|at| at.elapsed() >= INSPECTION_INTERVAL) {
             let store = Arc::clone(&self.store);
             let read = move || {
-                let latest = |archive: Archive| restore::latest(&archive).map_err(|error| error.to_string());
-                let end = find(store.as_ref()).and_then(|it| it.map_or(Ok(BackupEnd::default()), latest));
-                if let Err(error) = &end {
+                let reading = find(store.as_ref()).and_then(|archive| {
+                    let Some(archive) = archive else { return Ok(Reading::default()) };
+                    let end = restore::latest(&archive).map_err(|error| error.to_string())?;
+                    Ok(Reading { end, watch: Some(Watch::begin(&archive)) })
+                });
+                if let Err(error) = &reading {
                     log::warning!("cannot compare the backup with the surviving members", "error" = log::Shown(error));
                 }
-                end.ok()
+                reading.ok()
             };
             *thread = std::thread::Builder::new().name("backup-end".into()).spawn(read).ok();
         }
-        end.clone()
+        last.as_ref().map(|reading| reading.end.clone())
     }
 
     /// Returns `None` if no cluster has written to the store.
@@ -116,10 +133,13 @@ impl Target {
     /// process first looked, even if it has stopped since.
     fn watch_owner(&self, archive: &Archive) -> Result<Instant, String> {
         let contenders = archive.contenders();
-        let ends: Vec<_> = contenders.iter().map(|catalog| (catalog.number, catalog.reach())).collect();
+        let Watch { since, ends } = Watch::begin(archive);
+        // The silence began no later than an inspection that found the same ends.
+        let inspected = self.inspection.borrow_mut().last.as_mut().and_then(|reading| reading.watch.take());
+        let since = inspected.filter(|it| it.ends == ends).map_or(since, |it| it.since);
         let mut watch = self.watch.borrow_mut();
-        let watch = watch.get_or_insert_with(|| Watch { since: Instant::now(), ends: Some(ends.clone()) });
-        watch.ends.take_if(|before| *before != ends);
+        let watch = watch.get_or_insert_with(|| Watch { since, ends: ends.clone() });
+        watch.ends.take_if(|before| Some(&*before) != ends.as_ref());
         watch.ends.as_ref().ok_or(IN_USE)?;
         let interval_ms = self.settings.interval.as_millis().try_into().unwrap_or(u64::MAX);
         let wait_ms = contenders.last().map_or(0, |catalog| silence_ms(catalog.head.as_ref(), interval_ms));
