@@ -531,8 +531,8 @@ fn open_wal(
     Ok(Some((wal, recovered, true)))
 }
 
-/// Loads the state and verifies the end of its revision log. That log is truncated only if the member can start,
-/// because a salvage may need its later records.
+/// Loads the state and verifies the end of its revision log. If corruption there prevents the start, that log is
+/// not truncated, because a salvage may need its later records. Older corruption can still fail the replay afterwards.
 fn restore(
     vfs: &Arc<dyn Vfs>,
     data_dir: &DataDir,

@@ -9,6 +9,7 @@ mod base;
 mod later;
 mod log;
 mod source;
+mod unmatched;
 
 use std::path::Path;
 
@@ -60,7 +61,7 @@ pub struct Salvaged {
 pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvaged, String> {
     let mut source = Source::open(vfs, dir, options.wal_dir)?;
     let mut problems = Vec::new();
-    let checkpoint = base::load(&source);
+    let checkpoint = base::load(&source, &mut problems);
     let has_base = checkpoint.is_ok();
     let (mut state, corruption) = checkpoint.or_else(|error| {
         problems.push(format!(
@@ -109,7 +110,7 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         later.retain(|record| record.revision.main > state.store().revision());
         later::distrust_last(&mut later, is_ahead, &mut problems);
         if !is_ahead {
-            later::name_unmatched(&source, state.applied_index(), &later, &mut problems);
+            unmatched::name(&source, &state.view().map_err(text)?, state.applied_index(), &later, &mut problems);
         }
     } else {
         later.clear();
@@ -192,6 +193,9 @@ fn replay(
     let member_id = Metadata::decode(wal.metadata.clone()).map_err(text)?.node_id;
     let commit = HardState::decode(wal.state.clone().unwrap_or_default()).map_err(text)?.commit;
     let through = source.applied.unwrap_or(last);
+    let is_cut = matches!(log.damage, Some(Damage::Cut(_)));
+    // The lost batches may have replaced uncommitted entries, and a quarantine's records cannot show that.
+    let last = if is_cut && source.applied.is_some() { last.min(commit.max(start)) } else { last };
     // A restore discards the salvaged members, so an addition with an unknown outcome must not stop the replay.
     let mut unannotated = Unannotated::new(&wal.reader, member_id, EtcdFlags::DEFAULT.deciding(true));
     let mut apply = |state: &mut State, entry| replay_entry(state, &unannotated.complete(state, entry)?).map_err(text);
@@ -220,7 +224,7 @@ fn replay(
         Ok::<(), String>(())
     });
     let mut rewind = |state: &mut State, index| {
-        *state = base::load(source)?.0;
+        *state = base::load(source, &mut Vec::new())?.0;
         each_logged(&wal.reader, start + 1, index, |entry| apply(state, entry))
     };
     if replayed.is_err() {
@@ -239,7 +243,8 @@ fn replay(
     let agreement = if is_comparable { later::compare(source, later, state, known_revision)? } else { Agreement::Same };
     if let Agreement::Differs(revision) = agreement {
         rewind(state, known)?;
-        return Err(Stop::Behind(format!(
+        let stop = if is_cut { Stop::Failed } else { Stop::Behind };
+        return Err(stop(format!(
             "entries {} to {last} of the write-ahead log are left out because they differ from the revision log at \
              revision {revision}, so a later leader has replaced some of them",
             known + 1
@@ -253,7 +258,7 @@ fn replay(
         rewind(state, applied)?;
     }
     replayed?;
-    if matches!(log.damage, Some(Damage::Cut(_))) && source.applied.is_none() {
+    if is_cut && (source.applied.is_none() || through > last) {
         return Err(format!("the write-ahead log is corrupt after index {last}").into());
     }
     if through > last {

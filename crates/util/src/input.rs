@@ -117,6 +117,9 @@ fn read_member(member: &Path, scratch: &Path) -> Result<File, String> {
             member.display()
         ));
     }
+    for corruption in &salvaged.corruption {
+        log::line("warn", None, corruption, &[]);
+    }
     let state = &salvaged.state;
     if state.members.len() > 1 {
         let fields = [

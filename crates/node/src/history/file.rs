@@ -1,5 +1,5 @@
 //! Reads and writes `member/history`: one line with the history and its CRC-32C, both in hex. Also keeps
-//! `member/superseded`, which has a line with two histories and a cause, and then an explanation.
+//! `member/superseded`, which has a line with two histories, a cause and a CRC-32C, and then an explanation.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -47,6 +47,7 @@ impl HistoryFile {
         let Some(bytes) = read else { return Ok(None) };
         let text = String::from_utf8_lossy(&bytes);
         let (head, explanation) = text.trim_start_matches('\u{feff}').trim().split_once('\n').unwrap_or_default();
+        let head = verified_head(head).unwrap_or_default();
         let mut words = head.split_whitespace();
         let [older, newer] = [(); 2].map(|()| words.next().and_then(History::parse));
         let cause = if words.next() == Some("outgrown") { Cause::Outgrown } else { Cause::Superseded };
@@ -62,7 +63,8 @@ impl HistoryFile {
 
     pub(crate) fn write_stop(&self, history: History, stop: &Stop) -> io::Result<()> {
         let cause = if stop.cause == Cause::Outgrown { "outgrown" } else { "superseded" };
-        let text = format!("{history} {} {cause}\n{}\n", stop.newer, stop.explanation);
+        let head = format!("{history} {} {cause}", stop.newer);
+        let text = format!("{head} {:08x}\n{}\n", crc32c(head.as_bytes()), stop.explanation);
         replace_file(self.vfs.as_ref(), &self.member_dir, SUPERSEDED, text.as_bytes())
     }
 
@@ -90,6 +92,20 @@ pub(crate) fn is_from_etcd(vfs: &dyn Vfs, dir: &Path) -> io::Result<bool> {
 /// Returns the history in `dir`, unless its file is missing or corrupt.
 pub(crate) fn peek(vfs: &dyn Vfs, dir: &Path) -> io::Result<Option<History>> {
     Ok(read_file(vfs, &dir.join(NAME))?.as_deref().and_then(parse))
+}
+
+/// Verifies the first line of `member/superseded`. Older releases write no checksum, and ignore it.
+fn verified_head(head: &str) -> Option<String> {
+    let intact = |bytes: &[u8]| {
+        let (text, crc) = std::str::from_utf8(bytes).ok()?.trim().rsplit_once(' ')?;
+        (crc == format!("{:08x}", crc32c(text.as_bytes()))).then(|| text.to_owned())
+    };
+    let is_older = matches!(head.split_whitespace().last(), Some("outgrown" | "superseded"));
+    if is_older {
+        Some(head.to_owned())
+    } else {
+        intact(head.as_bytes()).or_else(|| parse_corrected(head.as_bytes(), intact))
+    }
 }
 
 fn parse(bytes: &[u8]) -> Option<History> {
@@ -125,6 +141,16 @@ mod tests {
         let forced = own.branched_past(Some(stop.newer), 0);
         assert!(forced.branch > 9);
         assert_eq!(file.read_stop(forced).unwrap(), None);
+        let intact = read_file(vfs.as_ref(), Path::new("/member/superseded")).unwrap().unwrap();
+        for bit in 0..8 * intact.len() {
+            let mut bytes = intact.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            replace_file(vfs.as_ref(), Path::new("/member"), SUPERSEDED, &bytes).unwrap();
+            assert!(file.read_stop(own).unwrap().is_some(), "bit {bit}");
+        }
+        let older = format!("{own} {} outgrown\nWhy.\n", stop.newer);
+        replace_file(vfs.as_ref(), Path::new("/member"), SUPERSEDED, older.as_bytes()).unwrap();
+        assert_eq!(file.read_stop(own).unwrap(), Some(stop));
         replace_file(vfs.as_ref(), Path::new("/member"), SUPERSEDED, b"\0\0").unwrap();
         assert_eq!(file.read_stop(own).unwrap().unwrap().cause, Cause::Superseded);
     }

@@ -2,12 +2,13 @@
 //!
 //! A WAL that still has the whole history replaces the checkpoint. Otherwise the index supplies each unreadable
 //! record's key and revisions, a logged put supplies its value and lease, and the record's checksum confirms the pair.
+//! As a last resort, one flipped bit is corrected and reported as a problem.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 
-use cetera_mvcc::{KeyRevision, Store};
+use cetera_mvcc::{KeyRevision, Store, View};
 use cetera_proto::etcdserverpb::PutRequest;
 use cetera_proto::mvccpb::KeyValue;
 use cetera_state::{State, StateLimits, StateRestore};
@@ -17,12 +18,12 @@ use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions};
 use cetera_storage::vfs::Vfs;
 use prost::Message as _;
 
-use super::log::Log;
+use super::log::{Log, Write};
 use super::source::Source;
 use super::text;
 
 /// Returns the state, and the corruption that was found in it.
-pub(super) fn load(source: &Source) -> Result<(State, Option<String>), String> {
+pub(super) fn load(source: &Source, problems: &mut Vec<String>) -> Result<(State, Option<String>), String> {
     let mut state = load_checkpoint(source);
     let damage = match &state {
         Ok(state) => state.store().log().reader().verify(u64::MAX).err().map(text),
@@ -34,7 +35,7 @@ pub(super) fn load(source: &Source) -> Result<(State, Option<String>), String> {
         if source.began_empty && range.is_some_and(|(first, last)| first == 1 && last >= index) {
             state = empty(source.overlay()?);
         } else if let Ok(state) = &mut state {
-            substitute(state, wal)?;
+            substitute(state, wal, problems)?;
         }
     }
     let mut state = state?;
@@ -79,7 +80,7 @@ struct Wanted {
 }
 
 /// Rebuilds the unreadable records of `state` as far as possible.
-fn substitute(state: &mut State, wal: Option<&Log>) -> Result<(), String> {
+fn substitute(state: &mut State, wal: Option<&Log>, problems: &mut Vec<String>) -> Result<(), String> {
     let (view, applied) = (state.view().map_err(text)?, state.applied_index());
     let log = state.store_mut().log_mut();
     let mut wanted = BTreeMap::<Vec<u8>, Wanted>::new();
@@ -91,19 +92,30 @@ fn substitute(state: &mut State, wal: Option<&Log>) -> Result<(), String> {
             wanted.entry(key.to_vec()).or_default().puts.push_back(change);
         }
     }
-    let Some(wal) = wal.filter(|_| !wanted.is_empty()) else { return Ok(()) };
-    wal.each_put(0..=applied, &mut |put| {
-        if let Some(wanted) = wanted.get_mut(&put.key[..]) {
-            wanted.offer(put, log);
+    if let Some(wal) = wal.filter(|_| !wanted.is_empty()) {
+        wal.each_write(0..=applied, &mut |write| {
+            if let Write::Put(put) = write
+                && let Some(wanted) = wanted.get_mut(&put.key[..])
+            {
+                wanted.offer(put, &view, log);
+            }
+        });
+    }
+    for (key, Wanted { puts, .. }) in &wanted {
+        for change in puts.iter().filter(|change| log.substitute_corrected(change.location)) {
+            let (key, main) = (key.escape_ascii(), change.modified.main);
+            problems.push(format!(
+                "revision {main} of key \"{key}\" was corrupt: one flipped bit was corrected; check its value"
+            ));
         }
-    });
+    }
     Ok(())
 }
 
 impl Wanted {
     /// Tries a put, which may not have been executed, for the newest and the oldest record. The others need not be
     /// tried, because puts arrive in order and the history is kept only if it is complete.
-    fn offer(&mut self, put: &PutRequest, log: &mut RevLog) {
+    fn offer(&mut self, put: &PutRequest, view: &View, log: &mut RevLog) {
         let Self { puts, pair } = self;
         pair.key = put.key.clone();
         if !put.ignore_value {
@@ -115,9 +127,22 @@ impl Wanted {
         let mut fits = |change: &mut KeyRevision| {
             let KeyRevision { modified: revision, created, version, location } = *change;
             (pair.create_revision, pair.mod_revision, pair.version) = (created, revision.main, version);
-            log.substitute(location, Record { revision, tombstone: false, payload: &pair.encode_to_vec() })
+            let mut matches = |pair: &KeyValue| {
+                log.substitute(location, Record { revision, tombstone: false, payload: &pair.encode_to_vec() })
+            };
+            matches(pair) || inherit(put, pair, view).is_some_and(|pair| matches(&pair))
         };
         puts.pop_front_if(&mut fits);
         puts.pop_back_if(&mut fits);
     }
+}
+
+/// Returns `pair` with the fields that `put` keeps from the key's previous revision, if that is readable.
+fn inherit(put: &PutRequest, pair: &KeyValue, view: &View) -> Option<KeyValue> {
+    if !put.ignore_value && !put.ignore_lease {
+        return None;
+    }
+    let previous = KeyValue::decode(view.kv(&put.key, pair.mod_revision - 1).ok()??).ok()?;
+    let value = if put.ignore_value { previous.value } else { put.value.clone() };
+    Some(KeyValue { value, lease: if put.ignore_lease { previous.lease } else { put.lease }, ..pair.clone() })
 }

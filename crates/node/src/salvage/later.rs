@@ -8,7 +8,6 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use cetera_mvcc::KeyValueRef;
 use cetera_state::State;
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::{Location, Record, Salvaged, read_record, salvage_segment, search_segment};
@@ -78,27 +77,6 @@ pub(super) fn find(
     (records, dependents)
 }
 
-/// Names the keys that have more puts in the entries after `applied` than in `later`, which stands in for them.
-pub(super) fn name_unmatched(source: &Source, applied: u64, later: &[LaterRecord], problems: &mut Vec<String>) {
-    let Ok(wal) = &source.wal else { return };
-    let mut puts = BTreeMap::<Vec<u8>, i64>::new();
-    let indexes = applied + 1..=source.applied.unwrap_or(u64::MAX);
-    wal.each_put(indexes, &mut |put| *puts.entry(put.key.to_vec()).or_default() += 1);
-    for record in later {
-        _ = record.read(source, |record| {
-            let pair = KeyValueRef::decode(record.payload).filter(|_| !record.tombstone);
-            if let Some(count) = pair.and_then(|pair| puts.get_mut(pair.key)) {
-                *count -= 1;
-            }
-        });
-    }
-    problems.extend(
-        puts.iter()
-            .filter(|(_, count)| **count > 0)
-            .map(|(key, _)| format!("key \"{}\" may lack a write that could not be replayed", key.escape_ascii())),
-    );
-}
-
 /// How the records of a replay relate to those in the files.
 #[derive(Clone, Copy, Eq, PartialEq)]
 pub(super) enum Agreement {
@@ -123,7 +101,15 @@ pub(super) fn compare(
     if next == later.len() || revision == after {
         return Ok(Agreement::Same);
     }
+    let view = state.view().map_err(text)?;
+    let (log, from) = (state.store().log().reader(), Revision::new(after + 1, 0));
+    // Rebuilt records can only be read through the index, which omits compacted ones.
+    let uses_index = log.scan(from, &mut |_, _| ControlFlow::Continue(())).is_err();
     let mut step = |replayed: Record<'_>| {
+        if uses_index {
+            next +=
+                later[next..].partition_point(|it| it.revision < replayed.revision && it.revision.main <= compacted);
+        }
         let main = replayed.revision.main;
         let previous = next.checked_sub(1).map(|at| &later[at]).filter(|record| record.revision.main == main);
         let Some(stored) = later.get(next) else {
@@ -139,14 +125,23 @@ pub(super) fn compare(
         };
         Ok::<_, String>(differs.then_some(Agreement::Differs(main.min(stored.revision.main))))
     };
-    let log = state.store_mut().log_mut();
-    log.flush().map_err(text)?;
     let mut outcome = Ok(None);
-    let scanned = log.reader().scan(Revision::new(after + 1, 0), &mut |_, record| {
+    let mut visit = |record: Record<'_>| {
         outcome = step(record);
         if outcome == Ok(None) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    });
-    scanned.map_err(text)?;
+    };
+    if uses_index {
+        let mut changes: Vec<_> = view.kept().map(|(_, change)| change).filter(|it| it.modified >= from).collect();
+        changes.sort_by_key(|change| change.modified);
+        for change in changes {
+            let payload = &view.at(change.location).map_err(text)?;
+            if visit(Record { revision: change.modified, tombstone: change.is_tombstone(), payload }).is_break() {
+                break;
+            }
+        }
+    } else {
+        log.scan(from, &mut |_, record| visit(record)).map_err(text)?;
+    }
     let has_more = later.get(next).is_some_and(|record| record.revision.main == revision);
     Ok(outcome?.unwrap_or(if has_more { Agreement::Differs(revision) } else { Agreement::Same }))
 }

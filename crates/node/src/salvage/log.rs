@@ -3,7 +3,9 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use cetera_proto::etcdserverpb::{InternalRaftRequest, PutRequest, TxnRequest, request_op::Request};
+use cetera_proto::etcdserverpb::{
+    DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest, request_op::Request,
+};
 use cetera_storage::vfs::Vfs;
 use cetera_storage::wal::{FlippedBit, Wal, WalContents};
 use prost::Message as _;
@@ -14,7 +16,7 @@ use crate::replay::each_logged;
 pub(super) struct Log {
     pub(super) contents: WalContents,
     pub(super) damage: Option<Damage>,
-    /// The entries after the damage, if `contents` has those before it.
+    /// The entries on the other side of the damage.
     rest: Option<WalContents>,
 }
 
@@ -26,6 +28,14 @@ pub(super) enum Damage {
     Cut(String),
     /// The earlier entries are missing.
     Skipped(String),
+}
+
+/// A logged operation, which may not have been executed.
+#[derive(Clone, Copy)]
+pub(super) enum Write<'a> {
+    Put(&'a PutRequest),
+    Delete { request: &'a DeleteRangeRequest, is_conditional: bool },
+    Revoke(i64),
 }
 
 impl Log {
@@ -47,17 +57,35 @@ impl Log {
         }
     }
 
-    /// Passes the puts in the readable entries of a range to `each`, whether or not they were executed.
-    pub(super) fn each_put(&self, indexes: RangeInclusive<u64>, each: &mut dyn FnMut(&PutRequest)) {
-        for WalContents { reader, .. } in [&self.contents].into_iter().chain(&self.rest) {
+    /// Passes the writes in a range of entries to `each`. Returns the ranges that could not be decoded.
+    pub(super) fn each_write(&self, indexes: RangeInclusive<u64>, each: &mut dyn FnMut(Write<'_>)) -> Vec<(u64, u64)> {
+        let mut parts: Vec<_> = [&self.contents].into_iter().chain(&self.rest).collect();
+        parts.sort_by_key(|part| part.end);
+        let mut skipped = Vec::<(u64, u64)>::new();
+        for WalContents { reader, .. } in parts {
             let (first, last) = reader.range();
-            _ = each_logged(reader, first.max(*indexes.start()), last.min(*indexes.end()), |entry| {
-                let request = InternalRaftRequest::decode(entry.data).unwrap_or_default();
-                request.put.iter().for_each(|put| each(put));
-                request.txn.iter().for_each(|txn| each_put(txn, each));
-                Ok::<(), String>(())
-            });
+            let (mut next, last) = (first.max(*indexes.start()), last.min(*indexes.end()));
+            while next <= last {
+                let read = each_logged(reader, next, last, |entry| {
+                    next += 1;
+                    let request = InternalRaftRequest::decode(entry.data).unwrap_or_default();
+                    request.put.iter().for_each(|put| each(Write::Put(put)));
+                    request
+                        .delete_range
+                        .iter()
+                        .for_each(|it| each(Write::Delete { request: it, is_conditional: false }));
+                    request.lease_revoke.iter().for_each(|lease| each(Write::Revoke(lease.id)));
+                    request.txn.iter().for_each(|txn| each_write(txn, each));
+                    Ok::<(), String>(())
+                });
+                if read.is_err() {
+                    let from = skipped.pop_if(|range| range.1 + 1 == next).map_or(next, |range| range.0);
+                    next = reader.resume_after(next);
+                    skipped.push((from, last.min(next - 1)));
+                }
+            }
         }
+        skipped
     }
 
     /// Switches to the entries after the damage, if a checkpoint at `index` covers it.
@@ -65,16 +93,18 @@ impl Log {
         if let Some(rest) = self.rest.take_if(|rest| rest.reader.range().0 <= index + 1)
             && let Some(Damage::Cut(error)) = self.damage.take()
         {
-            (self.contents, self.damage) = (rest, Some(Damage::Skipped(error)));
+            self.rest = Some(std::mem::replace(&mut self.contents, rest));
+            self.damage = Some(Damage::Skipped(error));
         }
     }
 }
 
-fn each_put(txn: &TxnRequest, each: &mut dyn FnMut(&PutRequest)) {
+fn each_write(txn: &TxnRequest, each: &mut dyn FnMut(Write<'_>)) {
     for operation in txn.success.iter().chain(&txn.failure) {
         match &operation.request {
-            Some(Request::RequestPut(put)) => each(put),
-            Some(Request::RequestTxn(txn)) => each_put(txn, each),
+            Some(Request::RequestPut(put)) => each(Write::Put(put)),
+            Some(Request::RequestDeleteRange(request)) => each(Write::Delete { request, is_conditional: true }),
+            Some(Request::RequestTxn(txn)) => each_write(txn, each),
             _ => {}
         }
     }

@@ -5,7 +5,8 @@
 //! rejected them would stop responding.
 //!
 //! An idle log is [sealed](Wal::seal) in two steps. Writing the seal covers a crash of the process, and the next
-//! write's fsync includes it. Only a log that stays idle syncs it separately, which covers a power loss.
+//! write's fsync includes it. Only a log that stays idle syncs it separately, which covers a power loss. Both steps
+//! wait while the disk is nearly full.
 //!
 //! Invariant: any other failure is permanent. A failed fsync is never retried and no later write is attempted, because
 //! the log would have a hole. The member stops acknowledging entries and voting.
@@ -203,6 +204,7 @@ impl LogWriter {
     pub fn seal(&mut self, space: &LogSpace, now_ms: u64) -> Written {
         let sealed;
         (sealed, self.seal) = match self.seal.filter(|(_, due_ms)| self.syncs() && *due_ms <= now_ms) {
+            Some((step, _)) if !space.allows_seal() => (Ok(()), Some((step, now_ms + SEAL_SYNC_MS))),
             Some((SealStep::Write, _)) => (self.wal.seal(), Some((SealStep::Sync, now_ms + SEAL_SYNC_MS))),
             Some((SealStep::Sync, _)) => (self.wal.seal_synced(), None),
             None => return Written::default(),

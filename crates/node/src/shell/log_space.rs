@@ -27,6 +27,8 @@ pub struct LogSpace {
     spares: AtomicU64,
     /// A write is waiting for space, so any that the log seems to have is of no use.
     pub(super) is_waiting: AtomicBool,
+    /// The volume is full or nearly full.
+    pub(super) is_volume_low: AtomicBool,
     /// A release removes the spare segments that take the log beyond this many files.
     pub(super) files_max: AtomicU64,
     /// The most spare segments that a busy log may keep.
@@ -42,6 +44,7 @@ impl LogSpace {
             next: AtomicU64::new(wal.next_segment_capacity()),
             spares: AtomicU64::new(wal.spare_bytes()),
             is_waiting: AtomicBool::new(false),
+            is_volume_low: AtomicBool::new(false),
             files_max: AtomicU64::new(u64::MAX),
             spares_max: AtomicU64::new(u64::MAX),
         }
@@ -78,6 +81,11 @@ impl LogSpace {
     /// Returns whether the log cannot grow by another segment, as far as is known.
     pub fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Acquire)
+    }
+
+    /// Returns whether a seal is safe. Some file systems report a full disk only in the sync, which fails the log.
+    pub(super) fn allows_seal(&self) -> bool {
+        !(self.is_full() || self.is_waiting.load(Ordering::Acquire) || self.is_volume_low.load(Ordering::Acquire))
     }
 
     /// Returns whether the next segment is needed soon.

@@ -13,6 +13,7 @@ use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
 use cetera_rng::Rng;
 use cetera_state::version::COMPRESSION_FEATURE_LEVEL;
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
+use cetera_storage::wal::Wal;
 
 use crate::group::harness::{Cluster, put};
 use crate::group::ownership::files;
@@ -231,13 +232,10 @@ fn a_sole_member_serves_its_data_or_reports_damage_and_is_salvaged() {
             }
             // An operator salvages what the failed start has left.
             let (lost, salvaged) = stopped.salvage(&copy(&stopped.cluster.hosts[0].vfs), &what);
-            let needs_lost_value = lost > 0 && salvaged.problems[0].contains("cannot be applied");
-            assert!(needs_lost_value || salvaged.state.leases().count() == 2, "{what}: {:?}", salvaged.problems);
+            assert!(lost == 0 && salvaged.state.leases().count() == 2, "{what}: {:?}", salvaged.problems);
             if what.starts_with("record") {
                 files(&disk, WAL).keys().for_each(|path| disk.remove(path).expect("a file"));
                 stopped.salvage(&disk, &what);
-            } else {
-                assert_eq!(lost, 0, "{what}");
             }
         }
     }
@@ -269,6 +267,9 @@ fn a_salvage_rebuilds_every_record_that_the_wal_has() {
 fn wider_damage_to_the_wal_costs_no_key() {
     for compression in [false, true] {
         let stopped = Stopped::new(1, compression, Kept::All);
+        let disk = copy(&stopped.disks[0]);
+        disk.flip(&fields(&disk)["wal header"][0].0, 20, 3);
+        assert_eq!(stopped.salvage(&disk, "the oldest header").1.problems, [""; 0]);
         let is_batch = |what: &str| what.starts_with("batch") || what.starts_with("last write");
         for (what, disk) in stopped.damaged(2).iter().filter(|(what, _)| is_batch(what)) {
             let (lost, salvaged) = stopped.salvage(disk, what);
@@ -302,4 +303,110 @@ fn a_member_of_a_cluster_repairs_itself() {
             assert!(!cluster.published(0).fenced && served(cluster, 0) == stopped.keys, "{what}");
         }
     }
+}
+
+/// Flips two bits in the first occurrence of `text` in a directory.
+fn spoil(disk: &MemoryVfs, dir: &str, text: &str) {
+    let find = |bytes: &[u8]| bytes.windows(text.len()).position(|it| it == text.as_bytes());
+    let (path, at) = files(disk, dir).into_iter().find_map(|(path, bytes)| Some((path, find(&bytes)?))).expect(text);
+    disk.flip(&path, at as u64, 3);
+}
+
+#[test]
+fn a_salvage_names_the_keys_whose_deletion_is_lost() {
+    let mut cluster = Cluster::new(1);
+    cluster.elect(None);
+    cluster.grant(0, 7, 1 << 20);
+    for (key, lease) in [("deleted", 0), ("leased", 7), ("intact", 0), ("spoiled", 0)] {
+        cluster.propose(0, put(key, "value", lease));
+        cluster.settle();
+    }
+    let delete = pb::DeleteRangeRequest { key: "d".into(), range_end: "e".into(), prev_kv: false };
+    cluster.propose(0, Request { delete_range: Some(delete.into()), ..Default::default() });
+    cluster.propose(0, Request { lease_revoke: Some(pb::LeaseRevokeRequest { id: 7 }.into()), ..Default::default() });
+    cluster.tick(3);
+    let disk = copy(&cluster.hosts[0].vfs);
+    spoil(&disk, WAL, "spoiled");
+    files(&disk, "/data/member/log").keys().for_each(|path| disk.remove(path).expect("a file"));
+    let report = salvage(&disk, Path::new("/data"), Options::default()).expect("a state").problems.join("\n");
+    let named = ["deleted", "leased", "intact"].map(|key| report.contains(&format!("key \"{key}\"")));
+    assert_eq!(named, [true, true, false], "{report}");
+}
+
+#[test]
+fn a_quarantine_with_a_cut_wal_trusts_only_committed_entries() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect(None);
+    cluster.tick(3);
+    cluster.isolate(leader, true);
+    for key in ["uncommitted", "spoiled", "last"] {
+        cluster.put(leader, key, "value");
+        cluster.settle();
+    }
+    let disk = copy(&cluster.hosts[leader].vfs);
+    let applied = Wal::inspect(&disk, Path::new(WAL)).expect("intact").reader.range().1 - 2;
+    let file = disk.create(&Path::new(WAL).join("applied-index")).expect("room");
+    file.write_at(&[applied.to_string().as_bytes()], 0).expect("room");
+    spoil(&disk, WAL, "spoiled");
+    let salvaged = salvage(&disk, Path::new(WAL), Options::default()).expect("a state");
+    assert!(records(&salvaged).is_empty() && !salvaged.problems.is_empty(), "{:?}", salvaged.problems);
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn records_are_rebuilt_from_the_streams_after_damage_to_the_wal() {
+    let mut stopped = Stopped::new(1, true, Kept::All);
+    // A restart begins a new stream.
+    stopped.start(&copy(&stopped.disks[0])).expect("intact");
+    stopped.cluster.elect(None);
+    let mut rng = Rng::new(1);
+    for number in 0..100 {
+        let value: String = (0..200).map(|_| rng.below(1 << 30).to_string()).collect();
+        stopped.cluster.put(0, &format!("/later/{number}"), &value);
+        stopped.cluster.settle();
+    }
+    stopped.keys = served(&stopped.cluster, 0);
+    stopped.cluster.stop(0);
+    let disk = copy(&stopped.cluster.hosts[0].vfs);
+    let (path, range) = &fields(&disk)["batch with flags 8 body"][0];
+    disk.flip(path, range.start as u64, 3);
+    spoil(&disk, "/data/member/log", "/later/50");
+    assert_eq!(stopped.salvage(&disk, "both logs").0, 0);
+}
+
+#[test]
+fn a_put_that_keeps_its_value_is_rebuilt_after_a_failed_put() {
+    let mut cluster = Cluster::with_checkpoints(1, 4 << 10);
+    cluster.keeps_wal = true;
+    cluster.restore(0, "restored");
+    cluster.restart();
+    cluster.elect(None);
+    cluster.put(0, "key", "inherited");
+    cluster.propose(0, put("key", "no such lease", 9));
+    let touch = pb::PutRequest { key: "key".into(), ignore_value: true, ..Default::default() };
+    cluster.propose(0, Request { put: Some(touch.into()), ..Default::default() });
+    for _ in 0..30 {
+        cluster.put(0, "filler", &"x".repeat(1_000));
+        cluster.tick(1);
+    }
+    let disk = copy(&cluster.hosts[0].vfs);
+    (0..2).for_each(|_| spoil(&disk, "/data/member/log", "inherited"));
+    let salvaged = salvage(&disk, Path::new("/data"), Options::default()).expect("a state");
+    assert!(salvaged.problems.is_empty() && !salvaged.corruption.is_empty(), "{:?}", salvaged.problems);
+}
+
+#[test]
+fn records_are_rebuilt_from_a_damaged_wal() {
+    let stopped = Stopped::new(1, false, Kept::All);
+    let disk = copy(&stopped.disks[0]);
+    spoil(&disk, WAL, "/pods/18");
+    spoil(&disk, "/data/member/log", "/pods/13");
+    let corrected = copy(&stopped.disks[0]);
+    let (path, range) = &fields(&corrected)["last write"][0];
+    corrected.flip(path, range.start as u64 + 70, 1);
+    for (path, range) in &fields(&corrected)["record put length"] {
+        corrected.flip(path, range.start as u64 + 2, 3);
+    }
+    assert_eq!(stopped.salvage(&disk, "skipped").1.problems, [""; 0]);
+    assert_eq!(stopped.salvage(&corrected, "corrected").0, 0);
 }

@@ -786,7 +786,7 @@ impl Cluster {
             let mut bytes = vec![0; file.len().expect("a length") as usize];
             file.read_at(&mut bytes, 0).expect("read");
             if let Some(found) = bytes.windows(stored.len()).position(|window| window == stored.as_bytes()) {
-                return file.write_at(&[&[bytes[found] ^ 1]], found as u64).expect("written");
+                return file.write_at(&[&[bytes[found] ^ 3]], found as u64).expect("written");
             }
         }
         panic!("{stored} is not there");

@@ -4,7 +4,7 @@ use std::io;
 
 use super::{
     Location, RECORD_HEADER, Record, RevLog,
-    compressed::{BODY_HEADER, Contents, Fault, split_key},
+    compressed::{BODY_HEADER, Compressed, Contents, Fault, split_key},
     record::{self, Parsed},
     segment::SEGMENT_HEADER,
 };
@@ -73,6 +73,36 @@ impl RevLog {
         }
         matches
     }
+
+    /// Like [`RevLog::substitute`], but corrects one flipped bit in the record or its frame. See [`crate::flip`] for
+    /// how far the result can be trusted.
+    pub fn substitute_corrected(&mut self, location: Location) -> bool {
+        let Some(segment) = self.table.get(location.segment) else { return false };
+        let Some(encoded) = read_corrected(segment.file.as_ref(), location) else { return false };
+        segment.substitute(location.offset, &encoded);
+        true
+    }
+}
+
+/// Returns the corrected record at `location`, encoded without compression.
+fn read_corrected(file: &dyn File, location: Location) -> Option<Vec<u8>> {
+    let read = |offset: u32, len: u64| {
+        let mut bytes = vec![0; len as usize];
+        file.read_exact(&mut bytes, offset.into()).ok()?;
+        if record::is_intact(&bytes) { Some(bytes) } else { record::corrected(&bytes) }
+    };
+    let bytes = read(location.offset, location.stored_bytes())?;
+    let Parsed::Compressed(compressed) = record::parse(&bytes) else { return Some(bytes) };
+    let frame = if location.frame == 0 {
+        Vec::new()
+    } else {
+        let distance = u64::from(location.offset.checked_sub(location.frame)?);
+        let buffer = &read(location.frame, Compressed::frame_bytes_max(location.len).min(distance))?;
+        Contents { buffer, ..Contents::default() }.frame(0, buffer.len() as u64).ok()?
+    };
+    let (payload, mut encoded) = (compressed.decode(&frame)?, Vec::new());
+    record::encode(&mut encoded, compressed.revision, false, &[&payload]);
+    Some(encoded)
 }
 
 fn walk(file: &dyn File, searches: bool, mut each: impl FnMut(Salvaged<'_>)) -> io::Result<Option<u64>> {

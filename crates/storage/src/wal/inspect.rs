@@ -36,10 +36,11 @@ pub struct WalContents {
 }
 
 impl Wal {
-    /// Reads the identity of the log in `dir` from a segment header. Returns `None` if there is no log.
+    /// Reads the identity of the log in `dir` from any intact segment header. Returns `None` if there is no log.
     pub fn identity(vfs: &dyn Vfs, dir: &Path) -> Result<Option<WalIdentity>, WalError> {
         let failed = |path: &Path, error: io::Error| WalError::Io { doing: "read", path: path.to_owned(), error };
         let names = list_if_present(vfs, dir).map_err(|error| failed(dir, error))?;
+        let mut corrupt = None;
         for name in names.iter().filter(|name| segment::sequence_of(name).is_some()) {
             let file = dir.join(name);
             // A running member may have released the segment since it was listed.
@@ -51,10 +52,13 @@ impl Wal {
             return match SegmentHeader::decode(&start) {
                 Ok(SegmentHeader { salt, metadata, .. }) => Ok(Some(WalIdentity { salt, metadata })),
                 Err(HeaderFault::Newer(format)) => Err(WalError::NewerFormat { file, format }),
-                Err(HeaderFault::Bad) => Err(WalError::Corrupt { file, offset: 0, reason: "invalid segment header" }),
+                Err(HeaderFault::Bad) => {
+                    corrupt.get_or_insert(WalError::Corrupt { file, offset: 0, reason: "invalid segment header" });
+                    continue;
+                }
             };
         }
-        Ok(None)
+        corrupt.map_or(Ok(None), Err)
     }
 
     /// Reads and verifies the whole log in `dir`. It may begin at any index: see [`WalReader::range`].

@@ -225,6 +225,13 @@ impl WalReader {
         })
     }
 
+    /// Returns the next index at which a scan may succeed, after one has failed at `index`.
+    pub fn resume_after(&self, index: u64) -> u64 {
+        let map = self.map();
+        let next = map.extents.partition_point(|extent| extent.first <= index);
+        map.extents.get(next).map_or(map.last + 1, |extent| extent.first)
+    }
+
     /// Returns all entries above `index`.
     pub fn read_after(&self, index: u64) -> Result<Vec<WalEntry>, WalError> {
         let (_, last) = self.range();
