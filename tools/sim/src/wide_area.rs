@@ -104,7 +104,28 @@ impl WideArea {
             self.script.world.note("NETWORK", name, &self.sites);
             fault(self).map_err(|ScriptError(what)| ScriptError(format!("{name}: {what}")))?;
         }
-        Ok(())
+        self.check_isolated_leader()
+    }
+
+    /// Checks that a leader without its quorum serves no read, and applies no write even after a restart. Random faults
+    /// rarely make either mistake visible to a client.
+    fn check_isolated_leader(&mut self) -> Step {
+        let script = &mut self.script;
+        let (leader, value) = (script.leader()?, script.value());
+        script.isolate(leader, true);
+        let read = script.send(leader, get("key-0"));
+        script.send(leader, put("lost", value, 0));
+        script.wait_us(SECOND_US / 10);
+        let is_served = matches!(script.outcome(read), Some(Outcome::Done(_)));
+        script.check(!is_served, "network: an isolated leader served a linearizable read");
+        script.kill(leader);
+        script.start(leader);
+        script.until("the leader restarts", |script| script.world.hosts[leader].node().is_some())?;
+        let node = script.world.hosts[leader].node();
+        let is_applied = node.is_some_and(|node| node.published().view.totals_of_prefix(b"lost").keys > 0);
+        script.check(!is_applied, "network: an isolated leader applied an uncommitted write");
+        script.isolate(leader, false);
+        script.wait_until_serving()
     }
 
     /// Moves a machine, often to the site of another.

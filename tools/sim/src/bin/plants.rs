@@ -30,13 +30,11 @@ fn sizes(bug: Bug) -> &'static [usize] {
         | Bug::CheckpointAheadOfLog
         | Bug::VoteBeforeDurable
         | Bug::VoteForgotten
-        | Bug::ReadWithoutRound
         | Bug::ReadJoinsRound
         | Bug::ProposalSentAgain
         | Bug::EarlyDeadline
         | Bug::RequestIdsCollide
         | Bug::ReplayUsesCurrentFlags
-        | Bug::UncommittedApplied
         | Bug::RevokeByOldLeader
         | Bug::LeaseEarlyAfterLeaderChange
         | Bug::RemovedMemberCounts
@@ -78,7 +76,11 @@ fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
         | Bug::HealthyWithFullDisk
         | Bug::AdviceCountsUnsynced => return vec![Plan::auto(seed)],
         Bug::RestorableAsGuest => return vec![Plan { backup: true, ..Plan::runbook(seed) }],
-        Bug::LaggingMemberRejectsRenewals | Bug::PriorityIgnored | Bug::ChosenLeaderYields => {
+        Bug::LaggingMemberRejectsRenewals
+        | Bug::PriorityIgnored
+        | Bug::ChosenLeaderYields
+        | Bug::ReadWithoutRound
+        | Bug::UncommittedApplied => {
             return vec![Plan::networks(seed)];
         }
         Bug::LimitIgnoresGrowth | Bug::LimitsForgotten => return vec![Plan { limits: true, ..Plan::new(seed, 1) }],
