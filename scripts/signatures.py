@@ -51,8 +51,10 @@ class Crate:
         return self.index[str(id)]
 
     def key(self, id: int) -> Key:
-        summary = self.paths.get(str(id))
-        return (summary["kind"], *summary["path"]) if summary else ("unknown", self.root["name"], self.item(id)["name"])
+        if summary := self.paths.get(str(id)):
+            return (summary["kind"], *summary["path"])
+        # Rustdoc can omit a private type, but keep an impl that refers to it.
+        return ("unknown", self.root["name"], self.index.get(str(id), {}).get("name", "type"))
 
 
 class Version:
