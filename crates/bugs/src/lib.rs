@@ -165,10 +165,6 @@ bugs! {
     // Old disks and health signals.
     /// Members elect a log that lacks an entry which they know to be committed.
     OlderLogElected = "older-log-elected",
-    /// A starting member stops waiting for its archive after a fixed time, although its reads make progress.
-    SlowArchiveIgnored = "slow-archive-ignored",
-    /// A restored cluster starts its terms again from the beginning.
-    RestoreForgetsTerm = "restore-forgets-term",
     /// A member whose disk hangs stays ready.
     ReadyWithHungDisk = "ready-with-hung-disk",
     /// A member whose disk is full reports no problem.
@@ -177,6 +173,10 @@ bugs! {
     AdviceCountsUnsynced = "advice-counts-unsynced",
     /// A member reports a restorable backup although a restore would choose another timeline.
     RestorableAsGuest = "restorable-as-guest",
+    /// A starting member stops waiting for its archive after a fixed time, although its reads make progress.
+    SlowArchiveIgnored = "slow-archive-ignored",
+    /// A restored cluster starts its terms again from the beginning.
+    RestoreForgetsTerm = "restore-forgets-term",
     /// A member whose log lags rejects lease renewals, although it can reach the leader.
     LaggingMemberRejectsRenewals = "lagging-member-rejects-renewals",
 
