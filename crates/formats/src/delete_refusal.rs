@@ -13,7 +13,7 @@ pub fn delete_refusal(range: Option<(&[u8], &[u8])>) -> String {
     format!(
         "{START}, so nothing was deleted. Run `cetera del --in-parts {}` against the same endpoint. That command is \
          not atomic, and discards the history of all keys; with authentication, run it as root. If another program has \
-         taken all of the space, free some first",
+         taken the reserved space, free some first",
         arguments.as_deref().unwrap_or("--prefix PREFIX")
     )
 }

@@ -91,7 +91,9 @@ impl Warning {
                  look for other files that grow on that disk, or enlarge it."
             ),
             (Topic::Restore, _) => Finding::about(Condition::RestoreSpace, name, 0).text,
-            (Topic::Disk, None) => format!("The disk of {name} is nearly full. Free some space, or enlarge it."),
+            (Topic::Disk, None) => format!(
+                "The disk of {name} is nearly full, apart from the member's reserve. Free some space, or enlarge it."
+            ),
             (Topic::PeerCertificate | Topic::ClientCertificate, Some(left)) if self.has_expired() => format!(
                 "A certificate in the {flag} of {name} expired {left} ago, so new connections that need it fail. \
                  {renew}; no restart is needed. The member's metrics name its subject."

@@ -87,7 +87,9 @@ impl Account {
         (self.usage, self.budget.leased) = (usage, leased);
         self.owes_checkpoint |= usage.lacks_space;
         let is_roomy = self.budget.for_tombstones(self.free(), usage.live) > self.budget.grace();
-        if is_roomy || compacted != self.compacted && usage.unwritten == 0 {
+        // If no checkpoint fits, nothing can be reclaimed, and more tombstones would only use up the last space.
+        let is_stuck = self.owes_checkpoint && self.has_made_room;
+        if is_roomy || compacted != self.compacted && usage.unwritten == 0 && !is_stuck {
             (self.grace_from.1, self.compacted) = (usage.tombstones, compacted);
         }
         if self.budget.for_entries(self.free()) > self.budget.grace() {
@@ -251,5 +253,29 @@ impl Account {
     /// Returns whether both logs have some room to work in.
     pub(crate) fn can_write(&self) -> bool {
         self.budget.for_entries(self.free()) > self.budget.wal_segment && self.log_room() > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compactions_stop_admitting_tombstones_once_no_checkpoint_fits() {
+        let (budget, mut usage) = (Budget::new(64 << 20, 16 << 20), Usage::default());
+        usage.live = 25 << 20;
+        let mut account = Account::new(budget, SnapshotNeed::default(), usage);
+        account.measured(&DiskSpace { free: Some(19 << 20), wal_free: Some(19 << 20), checkpoint: 0, loss: None }, 0);
+        let mut delete_and_compact = |account: &mut Account| {
+            usage.tombstones += account.room().delete_bytes;
+            account.update(usage, 0, account.compacted + 1);
+            account.room().delete_bytes
+        };
+        account.owes_checkpoint = true;
+        assert_eq!(delete_and_compact(&mut account), budget.grace(), "more garbage justifies releasing the ballast");
+        assert!(account.take_rescue_due(|| 5 << 20));
+        assert_eq!(delete_and_compact(&mut account), 0);
+        account.checkpointed();
+        assert_eq!(delete_and_compact(&mut account), budget.grace());
     }
 }
