@@ -33,6 +33,9 @@ const RETIRED_BYTES_PER_INDEX_BYTE: u64 = 8;
 /// A checkpoint that would free less waits a second for each this many bytes of the previous one. Under heavy writes,
 /// the log makes one due first.
 const RECLAIM_BYTES_PER_SECOND: u64 = 2 << 20;
+/// Each member's interval is shorter than the previous member's by this part, in groups of [`STAGGERED_MEMBERS`].
+const STAGGER_DIVISOR: u64 = 64;
+const STAGGERED_MEMBERS: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
@@ -62,6 +65,8 @@ pub(crate) struct Checkpoints {
     rewrite_from_ms: u64,
     /// See [`Checkpoints::set_interval_max`].
     interval_max: u64,
+    /// See [`Checkpoints::set_rank`].
+    rank: u64,
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -101,6 +106,7 @@ impl Checkpoints {
             pause_until_ms: 0,
             rewrite_from_ms: 0,
             interval_max: u64::MAX,
+            rank: 0,
         }
     }
 
@@ -131,6 +137,15 @@ impl Checkpoints {
     /// Sets the log bytes after which the disk space calls for a checkpoint.
     pub(crate) fn set_interval_max(&mut self, bytes: u64) {
         self.interval_max = bytes;
+    }
+
+    /// Sets this member's position among the members. It varies the interval, so that no quorum checkpoints together.
+    pub(crate) fn set_rank(&mut self, rank: usize) {
+        self.rank = (rank % STAGGERED_MEMBERS) as u64;
+    }
+
+    fn staggered(&self, bytes: u64) -> u64 {
+        self.log_bytes_set.unwrap_or(bytes - bytes / STAGGER_DIVISOR * self.rank)
     }
 
     /// Returns how many bytes of retired segments may await a checkpoint on a disk with this much spare space.
@@ -173,7 +188,7 @@ impl Checkpoints {
     /// Returns whether the log warrants a checkpoint of the `expected` size.
     fn is_log_long(&self, expected: u64) -> bool {
         let due = self.due_bytes(expected * LOG_BYTES_PER_INDEX_BYTE);
-        let longest = self.log_bytes_set.unwrap_or((expected * ALL_BYTES_PER_INDEX_BYTE).min(self.room_bytes));
+        let longest = self.staggered((expected * ALL_BYTES_PER_INDEX_BYTE).min(self.room_bytes));
         self.log_bytes - self.bulk_bytes >= due || self.log_bytes >= due.max(longest)
     }
 
@@ -189,7 +204,7 @@ impl Checkpoints {
 
     /// Applies the limits to a threshold.
     fn due_bytes(&self, bytes: u64) -> u64 {
-        self.log_bytes_set.unwrap_or(bytes.clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX))
+        self.staggered(bytes.clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX))
     }
 
     pub(crate) fn begun(&mut self) {
@@ -289,6 +304,16 @@ mod tests {
             checkpoints.changed(1 << 20, changes);
         }
         checkpoints.log_bytes() >> 20
+    }
+
+    #[test]
+    fn members_checkpoint_at_different_entries() {
+        let due_kib = |rank| {
+            let mut checkpoints = Checkpoints::new(None, 0, 0);
+            checkpoints.set_rank(rank);
+            checkpoints.due_bytes(0) >> 10
+        };
+        assert_eq!([0, 1, 2, 8].map(due_kib), [32_768, 32_256, 31_744, 32_768]);
     }
 
     #[test]

@@ -156,6 +156,10 @@ impl File for FaultyFile {
         self.0.write_out(offset, len);
     }
 
+    fn write_behind(&self, offset: u64, len: u64) {
+        self.0.write_behind(offset, len);
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         after_sync(self.0.sync_data())
     }

@@ -217,7 +217,7 @@ fn run_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &P
             }
             ShellJob::FindSpace => log.find_space(),
             ShellJob::Release(index) => log.release(index),
-            ShellJob::Prepare(job) => log.install(job.run(|| log.throttle_prepare())),
+            ShellJob::Prepare(job) => log.install(job.run(|| ())),
             ShellJob::End => return,
         }
     }

@@ -14,6 +14,7 @@ pub mod real;
 #[cfg(target_os = "linux")]
 mod residency;
 mod unreadable;
+mod writeback;
 
 use std::{io, path::Path, sync::Arc};
 
@@ -190,6 +191,8 @@ pub trait File: Send + Sync {
     /// go, so that their final sync does not saturate the disk and delay syncs of the write-ahead log. May block or do
     /// nothing.
     fn write_out(&self, _offset: u64, _len: u64) {}
+    /// Like [`File::write_out`], but does not wait. This is for bytes that already arrive at the pace of the log.
+    fn write_behind(&self, _offset: u64, _len: u64) {}
     /// Makes the contents written so far, and the length, durable.
     fn sync_data(&self) -> io::Result<()>;
     /// Truncates the file or extends it with zeros.

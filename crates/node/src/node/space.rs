@@ -130,6 +130,7 @@ impl Node {
         self.update_room();
         let spare_bytes = self.space.account.spare();
         self.set_disk_space(self.space.account.wal_spare(), spare_bytes == 0);
+        self.checkpoints.set_rank(self.state.members().iter().filter(|it| it.id < self.config.member_id).count());
         let allowance = self.checkpoints.retired_allowance(&self.published.view, spare_bytes);
         self.state.store_mut().log_mut().allow_retired(allowance);
         self.lose_directory(space.loss, effects);

@@ -9,7 +9,7 @@ use crate::event::{Event, WalWrite};
 /// Space reserved per proposal, in addition to its data, and per batch.
 const RECORD_OVERHEAD_BYTES: usize = 128;
 const BATCH_OVERHEAD_BYTES: usize = 4096;
-/// Free space below which the next segment is urgent, so preallocation stops pausing.
+/// Free space below which the next segment is urgent.
 const URGENT_BELOW_BYTES: u64 = 4 << 20;
 
 /// The log's free space, readable without its lock. Updated by the log writer and the owner of the write queue.
@@ -29,6 +29,8 @@ pub struct LogSpace {
     pub(super) is_waiting: AtomicBool,
     /// The volume is full or nearly full.
     pub(super) is_volume_low: AtomicBool,
+    /// See [`LogSpace::is_tight`].
+    pub(super) is_tight: AtomicBool,
     /// A release removes the spare segments that take the log beyond this many files.
     pub(super) files_max: AtomicU64,
     /// The most spare segments that a busy log may keep.
@@ -45,6 +47,7 @@ impl LogSpace {
             spares: AtomicU64::new(wal.spare_bytes()),
             is_waiting: AtomicBool::new(false),
             is_volume_low: AtomicBool::new(false),
+            is_tight: AtomicBool::new(false),
             files_max: AtomicU64::new(u64::MAX),
             spares_max: AtomicU64::new(u64::MAX),
         }
@@ -86,6 +89,11 @@ impl LogSpace {
     /// Returns whether a seal is safe. Some file systems report a full disk only in the sync, which fails the log.
     pub(super) fn allows_seal(&self) -> bool {
         !(self.is_full() || self.is_waiting.load(Ordering::Acquire) || self.is_volume_low.load(Ordering::Acquire))
+    }
+
+    /// Returns whether space is so short that background work, which frees it, must not be slowed.
+    pub fn is_tight(&self) -> bool {
+        self.is_tight.load(Ordering::Acquire)
     }
 
     /// Returns whether the next segment is needed soon.

@@ -151,6 +151,11 @@ impl Account {
         if self.owes_checkpoint { 0 } else { self.budget.spare(self.free()) }
     }
 
+    /// Returns whether either volume is about to run out of spare space.
+    pub(crate) fn is_tight(&self) -> bool {
+        self.spare().min(self.budget.spare(self.wal_free)) <= self.budget.base
+    }
+
     /// Returns the free space of the write-ahead log's volume, less the reserve.
     pub(crate) fn wal_spare(&self) -> i64 {
         (self.wal_free as i64).saturating_sub_unsigned(self.budget.reserve())

@@ -23,8 +23,6 @@ use crate::metrics::METRICS;
 use crate::metrics::pauses::{self, Pause, Wait};
 use crate::requests::slow::{self, Activity};
 
-/// Pause between preallocation chunks, which leaves disk time for the log's own writes.
-const PREPARE_PAUSE: Duration = Duration::from_millis(8);
 /// Interval for testing a disk on which the log failed for lack of space.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest that a stopping member waits for its log, whose disk may hang.
@@ -107,12 +105,6 @@ impl Log {
     pub(super) fn release(&self, index: u64) {
         if let Err(error) = lock(&self.writer).release(index, &self.space) {
             log::warning!("failed to release write-ahead log segments", "error" = log::Shown(error));
-        }
-    }
-
-    pub(super) fn throttle_prepare(&self) {
-        if !self.space.is_short() {
-            thread::sleep(PREPARE_PAUSE);
         }
     }
 
@@ -267,6 +259,7 @@ impl Log {
             (written_at, seal_due_ms) = (Instant::now(), writer.seal_due_ms());
             let left: u64 = writes.iter().map(write_bytes).sum();
             self.space.done(bytes - left);
+            DISK.logged(written_at, bytes, self.space.is_tight());
             METRICS.wal_written((bytes - left).saturating_sub(writer.saved_bytes() - saved));
             let was_full = std::mem::replace(&mut full, !writes.is_empty());
             if full {

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use bytes::Bytes;
 
 use super::LogError;
-use crate::vfs::{File, Vfs, is_disk_full};
+use crate::vfs::{File, Vfs, background::PIECE_BYTES, is_disk_full};
 
 /// An append-only file whose creation and writes happen in [`DeferredFile::drain`].
 pub(crate) struct DeferredFile {
@@ -123,6 +123,9 @@ impl DeferredFile {
             self.file()?.write_at(&rest[..count], at)?;
             (*done, at) = (*done + count, at + bytes as u64);
         }
+        // Only complete pieces are written back, so that no page is written twice.
+        let [start, end] = [self.written(), at].map(|offset| offset - offset % PIECE_BYTES);
+        self.file()?.write_behind(start, end - start);
         Ok(())
     }
 

@@ -5,7 +5,6 @@ use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{OnceLock, mpsc};
 use std::thread;
-use std::time::Instant;
 
 use memmap2::MmapRaw;
 
@@ -13,8 +12,8 @@ use super::background::{Activity, DISK};
 
 /// Maximum number of files that wait to be closed. It covers the release of the longest write-ahead log.
 const FILES_MAX: usize = 4_096;
-/// With less free space than this, files are closed without pauses.
-const AMPLE_BYTES: u64 = 4 << 30;
+/// Freeing this many bytes occupies a disk that discards them for about as long as writing one.
+const FREED_PER_WRITTEN: u64 = 4;
 
 type Closing = (File, Vec<MmapRaw>);
 
@@ -30,15 +29,63 @@ pub(super) fn close_later(file: File, maps: Vec<MmapRaw>) {
 }
 
 fn close((file, maps): Closing) {
-    if !file.metadata().is_ok_and(|metadata| metadata.nlink() == 0) {
-        return;
+    drop(maps);
+    let _removal = file.metadata().ok().filter(|metadata| metadata.nlink() == 0).map(|metadata| {
+        let removal = DISK.begin(Activity::FileRemoval);
+        if DISK.is_pacing() {
+            shrink(&file, metadata.len());
+        }
+        removal
+    });
+    drop(file);
+}
+
+/// Frees an unlinked file in pieces, unless someone still reads it. After a failure, closing it frees the rest.
+fn shrink(file: &File, len: u64) {
+    if is_sole_handle(file) {
+        let _ = DISK.pace(0..len / FREED_PER_WRITTEN, |piece| file.set_len(len - piece.end * FREED_PER_WRITTEN));
     }
-    let has_space = rustix::fs::fstatvfs(&file).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) >= AMPLE_BYTES);
-    let (removal, began) = (DISK.begin(Activity::FileRemoval), Instant::now());
-    drop((file, maps, removal));
-    if has_space {
-        // Discarding blocks can occupy the disk, so leave half of its time to the log.
-        thread::sleep(began.elapsed());
-        DISK.yield_to_log();
+}
+
+/// The kernel grants a write lease only if no process has another handle or map of the file.
+#[cfg(target_os = "linux")]
+fn is_sole_handle(file: &File) -> bool {
+    use std::os::fd::AsRawFd as _;
+
+    const F_SETSIG: libc::c_int = 10;
+    // An open during the lease sends a signal, and the default one would end the process.
+    let calls = [(F_SETSIG, libc::SIGURG), (libc::F_SETLEASE, libc::F_WRLCK), (libc::F_SETLEASE, libc::F_UNLCK)];
+    // SAFETY: these commands take only an open file descriptor and an integer.
+    calls.into_iter().all(|(command, argument)| unsafe { libc::fcntl(file.as_raw_fd(), command, argument) } == 0)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_sole_handle(_: &File) -> bool {
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_not_shrunk_while_it_has_a_name_or_another_reader() {
+        let named = tempfile::NamedTempFile::new().unwrap();
+        named.as_file().set_len(4 << 20).unwrap();
+        let (file, path) = named.into_parts();
+        close((file, Vec::new()));
+        let (file, reader) = (File::options().write(true).open(&path).unwrap(), File::open(&path).unwrap());
+        drop(path);
+        shrink(&file, 4 << 20);
+        assert_eq!(reader.metadata().unwrap().len(), 4 << 20);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_last_handle_shrinks_the_file() {
+        let file = tempfile::NamedTempFile::new().unwrap().into_file();
+        file.set_len(4 << 20).unwrap();
+        shrink(&file, 4 << 20);
+        assert_eq!(file.metadata().unwrap().len(), 0);
     }
 }

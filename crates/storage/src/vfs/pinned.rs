@@ -13,6 +13,7 @@ use std::{fs, io};
 use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::io::Errno;
 
+use super::background::DISK;
 use super::real::{DIR_MODE, FILE_MODE, RealFile, RealLock, free_bytes_in};
 use super::{File, Lock, Loss, RealVfs, Vfs};
 
@@ -217,6 +218,9 @@ impl Vfs for PinnedVfs {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
+        // Nothing keeps a checkpoint open, so without this handle, all of its blocks would be freed at once.
+        let is_paced = self.need_of(path) == Some(Need::Any) && DISK.is_pacing();
+        let _handle = is_paced.then(|| self.open_with(path, OFlags::RDWR).and_then(RealFile::new));
         self.unlink(path, || self.at(path, false, |dir, path| Ok(rustix::fs::unlinkat(dir, path, AtFlags::empty())?)))
     }
 

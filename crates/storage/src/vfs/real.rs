@@ -22,9 +22,7 @@ use std::{
 use memmap2::{Advice, MmapOptions, MmapRaw, UncheckedAdvice};
 use rustix::io::Errno;
 
-#[cfg(target_os = "linux")]
-use super::background::DISK;
-use super::{File, Lock, Vfs, closer::close_later, direct::Direct, unreadable};
+use super::{File, Lock, Vfs, closer::close_later, direct::Direct, unreadable, writeback};
 
 /// Maximum number of slices per `pwritev` call, which is the kernel's limit.
 const MAX_IO_SLICES: usize = 1024;
@@ -191,6 +189,12 @@ impl RealFile {
         self.file.as_ref().expect("the file is open")
     }
 
+    fn note_loss(&self, written: io::Result<()>) {
+        if let Err(error) = written {
+            self.lost.store(error.raw_os_error().unwrap_or(libc::EIO), Ordering::Release);
+        }
+    }
+
     /// Returns the map and the bytes `[offset, offset + len)` in it, if they are within the cached length.
     fn mapped(&self, offset: u64, len: u64) -> Option<(&MmapRaw, Range<usize>)> {
         let file_len = self.len.load(Ordering::Acquire);
@@ -266,23 +270,12 @@ impl File for RealFile {
         direct.append(self.file(), self.len.load(Ordering::Acquire), data, offset)
     }
 
-    #[cfg(target_os = "linux")]
     fn write_out(&self, offset: u64, len: u64) {
-        use std::os::fd::AsRawFd as _;
+        self.note_loss(writeback::write_out(self.file(), offset..offset + len));
+    }
 
-        DISK.yield_to_log();
-        let all = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-        // SAFETY: the call takes only an open file descriptor and integers.
-        let done = unsafe { libc::sync_file_range(self.file().as_raw_fd(), offset as i64, len as i64, all) };
-        if done == 0 {
-            return;
-        }
-        match io::Error::last_os_error().raw_os_error() {
-            // The call is unavailable or was interrupted, so the final sync does all the work.
-            None | Some(libc::ENOSYS | libc::EPERM | libc::ESPIPE | libc::EINTR) => {}
-            // Any other error comes from the disk: ENODATA for a bad medium, ETIMEDOUT, ENOSPC and many more.
-            Some(error) => self.lost.store(error, Ordering::Release),
-        }
+    fn write_behind(&self, offset: u64, len: u64) {
+        self.note_loss(writeback::write_behind(self.file(), offset..offset + len));
     }
 
     fn sync_data(&self) -> io::Result<()> {

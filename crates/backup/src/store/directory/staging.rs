@@ -2,13 +2,14 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use cetera_archive::layout;
 use cetera_archive::store::StoreErrorKind;
+use cetera_storage::vfs::background::write_out;
 
 use super::root::{Root, create_dirs, share, staging_name, sync_parent};
 use crate::store::{Mode, failure::Failure};
@@ -59,7 +60,15 @@ impl Staged {
         }
         self.unsynced_bytes += data.len();
         self.file.write_all(data).map_err(|error| self.name.fail(error))?;
+        self.write_out(data.len() as u64).map_err(|error| self.name.fail(error))?;
         Ok(self)
+    }
+
+    /// Paces the last `bytes` on a block device, which the log may share. A file server is faster with large writes.
+    fn write_out(&self, bytes: u64) -> io::Result<()> {
+        let metadata = self.file.metadata()?;
+        let (is_local, end) = (libc::major(metadata.dev() as _) != 0, metadata.len());
+        if is_local { write_out(&self.file, end.saturating_sub(bytes)..end) } else { Ok(()) }
     }
 
     pub(super) fn publish(self, mode: Mode) -> Result<(), Failure> {

@@ -1,0 +1,43 @@
+//! Writes a file's dirty pages to the disk ahead of its sync. Only Linux can; elsewhere, the sync does all the work.
+
+use std::ops::Range;
+use std::{fs, io};
+
+use super::background::DISK;
+
+/// Writes back `bytes` at the pace of background I/O, without making them durable.
+///
+/// # Errors
+/// The data may be lost. The kernel reports that only once per handle, so a later sync would succeed.
+pub fn write_out(file: &fs::File, bytes: Range<u64>) -> io::Result<()> {
+    DISK.pace(bytes, |piece| write_back(file, piece, true))
+}
+
+/// Starts writing back `bytes`, unless no sync of the log needs protection from a later burst.
+pub(super) fn write_behind(file: &fs::File, bytes: Range<u64>) -> io::Result<()> {
+    if !bytes.is_empty() && DISK.is_pacing() { write_back(file, bytes, false) } else { Ok(()) }
+}
+
+#[cfg(target_os = "linux")]
+fn write_back(file: &fs::File, Range { start, end }: Range<u64>, waits: bool) -> io::Result<()> {
+    use std::os::fd::AsRawFd as _;
+
+    let wait = if waits { libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WAIT_AFTER } else { 0 };
+    let flags = libc::SYNC_FILE_RANGE_WRITE | wait;
+    // SAFETY: the call takes only an open file descriptor and integers.
+    if unsafe { libc::sync_file_range(file.as_raw_fd(), start as i64, (end - start) as i64, flags) } == 0 {
+        return Ok(());
+    }
+    let error = io::Error::last_os_error();
+    match error.raw_os_error() {
+        // The call is unavailable or was interrupted, so the final sync does all the work.
+        None | Some(libc::ENOSYS | libc::EPERM | libc::ESPIPE | libc::EINTR) => Ok(()),
+        // Any other error comes from the disk: ENODATA for a bad medium, ETIMEDOUT, ENOSPC and many more.
+        Some(_) => Err(error),
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn write_back(_: &fs::File, _: Range<u64>, _: bool) -> io::Result<()> {
+    Ok(())
+}
