@@ -59,6 +59,7 @@ scenarios! {
     members::a_cluster_grows: Replica, ReplicaDown, MemberJoining, Learner;
     resources::space_runs_out: Compression, RestoreSpace, DiskFull, QuotaFilling, Growth, QuotaFull, NoSpaceAlarm;
     resources::files_and_limits_need_attention: LimitRejecting, CertificateExpired, CertificateExpiring, FileUnusable;
+    resources::the_trace_collector_starts_late: TracingFailing;
 }
 
 #[test]

@@ -29,6 +29,7 @@ mod rotation;
 mod slow;
 mod space;
 mod supervisor;
+mod traces;
 mod unattended;
 
 use std::io::{Read as _, Write as _};

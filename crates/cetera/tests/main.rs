@@ -2,6 +2,7 @@
 
 mod backup;
 mod clients;
+mod collector;
 // Its scripts need Bash 4, GNU tools and `/proc`.
 #[cfg(target_os = "linux")]
 mod command_line;

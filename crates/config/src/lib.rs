@@ -22,6 +22,7 @@ mod memory;
 mod metrics;
 mod retention;
 mod tls;
+mod tracing;
 pub mod urls;
 pub mod wal_dir;
 
@@ -44,6 +45,7 @@ pub use self::found::Founding;
 pub use self::memory::MemoryLimit;
 pub use self::metrics::MetricsConfig;
 pub use self::retention::Retention;
+pub use self::tracing::TracingConfig;
 use crate::flags::{Note, Origin, Stop, Values};
 
 /// The former name of [`MetricsConfig`].
@@ -118,6 +120,8 @@ pub struct Config {
     pub audit_log: Option<(PathBuf, bool)>,
     /// The `--backup-*` flags, if `--backup-url` is set.
     pub backup: Option<BackupConfig>,
+    /// The `--distributed-tracing-*` flags, if tracing is enabled.
+    pub tracing: Option<TracingConfig>,
     /// `--warning-apply-duration` and `--warning-unary-request-duration`.
     pub slow: (Duration, Duration),
     pub max_txn_ops: usize,
@@ -250,6 +254,7 @@ impl Config {
                 path => Some((path.into(), values.bool("audit-log-reads"))),
             },
             backup: BackupConfig::read(&values)?,
+            tracing: TracingConfig::read(&values)?,
             slow: (
                 values.duration("warning-apply-duration"),
                 nonzero_or(values.duration("warning-unary-request-duration"), SLOW_UNARY_DEFAULT),

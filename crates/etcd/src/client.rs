@@ -93,6 +93,8 @@ impl Core {
 pub(crate) struct Scope {
     pub(crate) timeout: Option<Duration>,
     pub(crate) require_leader: bool,
+    /// Metadata that a proxy passes on.
+    pub(crate) forwarded: Option<Arc<http::HeaderMap>>,
     /// Whether the caller repeats a write whose outcome is unknown, so that it need not wait for a stalled member.
     pub(crate) caller_retries: bool,
     pub(crate) namespace: Namespace,

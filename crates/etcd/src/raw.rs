@@ -55,6 +55,13 @@ impl Client {
         Client { scope: self.scope.clone(), ..Client::with_balancer(&self.core.balancer, config) }
     }
 
+    /// Adds `metadata` to this client's raw RPCs, for the gRPC proxy.
+    #[doc(hidden)]
+    pub fn forwarding(mut self, metadata: Option<std::sync::Arc<http::HeaderMap>>) -> Client {
+        self.scope.forwarded = metadata;
+        self
+    }
+
     /// Sends a unary request and returns the response. Authentication, retries and the client's timeout apply as usual.
     ///
     /// # Cancel safety

@@ -131,6 +131,10 @@ impl ApplyQueue {
         (self.entries, self.bytes, self.long) = (VecDeque::new(), 0, Long::None);
     }
 
+    pub(crate) fn entries(&self) -> impl DoubleEndedIterator<Item = &Entry> {
+        self.entries.iter()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }

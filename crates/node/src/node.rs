@@ -310,6 +310,16 @@ impl Node {
         self.group.entry(index)
     }
 
+    /// Returns whether a client's request has been appended or forwarded, and still awaits its result.
+    pub fn has_proposed(&self, id: u64) -> bool {
+        self.proposals.is_awaited(id)
+    }
+
+    /// Returns the committed entries that wait to be applied, in order.
+    pub fn unapplied(&self) -> impl DoubleEndedIterator<Item = &Entry> {
+        self.apply_queue.entries()
+    }
+
     /// Returns whether there is no other voter or learner.
     pub fn is_alone(&self) -> bool {
         self.group.is_alone()

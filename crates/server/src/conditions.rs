@@ -5,7 +5,7 @@ mod inputs;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cetera_config::Url;
 use cetera_node::auto::{Report, Topic, Warning};
@@ -57,6 +57,9 @@ pub(crate) fn observe(node: &NodeHandle, report: &mut Report) {
     }
     for kind in rejecting.into_keys() {
         report.add(Finding::new(Condition::LimitRejecting, kind.describe()));
+    }
+    if node.tracing().get().is_some_and(|tracing| tracing.queue.has_problem(Instant::now())) {
+        report.add(Finding::own(Condition::TracingFailing));
     }
     node.forecast().add_to(report);
     let published = node.published();

@@ -182,6 +182,10 @@ impl Frontend {
             let kept = self.observer.request(method, record, &body, fits);
             open.keep(kept);
         }
+        if let Some(trace) = open.trace.as_mut().filter(|_| fits) {
+            let kept = trace.on_request(method, call, &body);
+            open.keep(kept);
+        }
         inner.push(if fits { Inbound::Message { call, body } } else { Inbound::Unaffordable { call, bytes, body } });
     }
 
@@ -232,13 +236,16 @@ impl Frontend {
         self.executed(call, status, now);
     }
 
-    /// Records a call's latency and writes its request logs, unless that has been done.
+    /// Records a call's latency and writes its request logs and spans, unless that has been done.
     fn executed(&self, call: &mut Call, status: &Status, now: Instant) {
         let Some(started_at) = call.started_at.take() else { return };
         let took = now.saturating_duration_since(started_at);
         self.counters.measured(call.method, status.code, took);
         if let Some(record) = call.record.take() {
             self.observer.ended(call.method, record, status, took);
+        }
+        if let Some(mut trace) = call.trace.take() {
+            trace.end(call.method, status);
         }
     }
 
@@ -483,6 +490,9 @@ impl Inner {
             return;
         }
         frontend.counters.sent(open.method, messages, bytes);
+        if let Some(trace) = &mut open.trace {
+            trace.on_responses(open.method, &gathered.pieces);
+        }
         let sent = open.send(gathered.pieces.drain(..));
         self.after_send(frontend, call, sent, backlog);
     }

@@ -23,6 +23,7 @@ use cetera_net::socket::PortGuard;
 use cetera_net::supervisor::Supervisor;
 use cetera_node::Published;
 use cetera_node::auto::Phase;
+use cetera_otlp::Exporter;
 use cetera_proto::services::MethodId;
 use cetera_storage::datadir;
 use cetera_storage::vfs::{Loss, RealVfs, Vfs};
@@ -89,6 +90,7 @@ pub struct Member {
     /// Threads that exit with the node.
     background: Vec<JoinHandle<()>>,
     audit: Option<Arc<AuditLog>>,
+    exporter: Option<Exporter>,
     backup: Option<Backup>,
     /// The file system for the migration monitor, until that starts.
     monitor_vfs: Option<Arc<dyn Vfs>>,
@@ -176,6 +178,7 @@ impl Member {
             restart: None,
             background: Vec::new(),
             audit,
+            exporter: None,
             backup: None,
             monitor_vfs: Some(Arc::clone(&machine.vfs)),
             _peer_tls: claim,
@@ -206,6 +209,7 @@ impl Member {
         let peers =
             parts::start_peers(&member.config, &member.running, Arc::clone(&settings), handle, peer_listeners, tls);
         member.peers = Some(peers?);
+        member.exporter = parts::start_tracing(&member.config, &member.running)?;
         let overview = Arc::clone(&member.overview);
         let frontends = parts::start_frontends(
             &member.config,
@@ -480,6 +484,7 @@ impl Member {
         }
         self.peer_ports.clear();
         self.running.threads.close_log();
+        self.exporter = None;
         result
     }
 }

@@ -327,4 +327,6 @@ fn store(out: &mut String, published: &Published, metrics: &Metrics) {
     metric(out, "counter", name, help, load(&metrics.audit_missing));
     let (name, help) = ("cetera_log_dropped_lines_total", "The total number of server log lines dropped.");
     metric(out, "counter", name, help, cetera_log::dropped_lines());
+    let (name, help) = ("cetera_trace_dropped_spans_total", "The total number of spans that could not be exported.");
+    metric(out, "counter", name, help, cetera_otlp::dropped_spans());
 }

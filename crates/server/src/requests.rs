@@ -1,4 +1,4 @@
-//! Records requests for the slow-request log ([`slow`]) and the audit log ([`audit`]).
+//! Records requests for the slow-request log ([`slow`]), the audit log ([`audit`]) and traces ([`trace`]).
 //!
 //! The frontend records each client call when it starts and reports it when it completes, whichever protocol it uses.
 //! A unary call with a large response is reported when the response starts.
@@ -12,7 +12,9 @@
 
 pub(crate) mod audit;
 pub(crate) mod slow;
+pub(crate) mod trace;
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +28,7 @@ use prost::encoding::decode_varint;
 
 use self::audit::{AuditLog, Line};
 use self::slow::Slow;
+use self::trace::Tracer;
 
 /// Requests up to this length are copied whole, which is cheaper than trimming them. Most are never logged.
 const UNTRIMMED_BYTES_MAX: usize = 8 << 10;
@@ -41,11 +44,18 @@ pub(crate) struct RequestObserver {
     pub(crate) auth: Box<dyn Fn() -> Arc<AuthStore>>,
     pub(crate) slow: Option<Slow>,
     pub(crate) audit: Option<Arc<AuditLog>>,
+    pub(crate) tracer: Option<Rc<Tracer>>,
 }
 
 impl Default for RequestObserver {
     fn default() -> Self {
-        RequestObserver { users: Box::new(|_, _| None), auth: Box::new(Arc::default), slow: None, audit: None }
+        RequestObserver {
+            users: Box::new(|_, _| None),
+            auth: Box::new(Arc::default),
+            slow: None,
+            audit: None,
+            tracer: None,
+        }
     }
 }
 

@@ -5,10 +5,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cetera_node::conditions::Condition as C;
 use cetera_proto::etcdserverpb::StatusResponse;
+use cetera_testbed::process::free_address;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
 use super::signals::command;
 use super::{Trial, prepare, set_faults, start};
+use crate::collector::Collector;
 use crate::ctl::Ctl as _;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -74,4 +76,12 @@ pub(super) fn files_and_limits_need_attention(trial: &mut Trial) {
     trial.shows(member, &[C::FileUnusable]);
     certify_until(now + 3_650 * DAY);
     trial.clears(member, &[C::FileUnusable, C::LimitRejecting]);
+}
+
+pub(super) fn the_trace_collector_starts_late(trial: &mut Trial) {
+    let address = free_address();
+    let cluster = start(1, &["--enable-distributed-tracing", "--distributed-tracing-address", &address]);
+    trial.shows(&cluster[0], &[C::TracingFailing]);
+    let _collector = Collector::start(&address);
+    trial.clears(&cluster[0], &[C::TracingFailing]);
 }

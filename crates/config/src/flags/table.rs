@@ -243,11 +243,31 @@ pub const SECTIONS: &[Section] = &[
     Section {
         title: "Distributed tracing",
         flags: &[
-            no_effect("enable-distributed-tracing", Bool, "false", "Export distributed traces."),
-            unused("distributed-tracing-address", Text, "localhost:4317", "Ignored: Cetera exports no traces."),
-            unused("distributed-tracing-service-name", Text, "etcd", "Ignored: Cetera exports no traces."),
-            unused("distributed-tracing-instance-id", Text, "", "Ignored: Cetera exports no traces."),
-            unused("distributed-tracing-sampling-rate", Int, "0", "Ignored: Cetera exports no traces."),
+            flag("enable-distributed-tracing", Bool, "false", "Export OpenTelemetry traces of requests."),
+            flag(
+                "distributed-tracing-address",
+                Text,
+                "localhost:4317",
+                "Collector that receives OTLP over gRPC, as HOST:PORT or unix:PATH.",
+            ),
+            flag(
+                "distributed-tracing-service-name",
+                Text,
+                "etcd",
+                "Service name in traces. Use the same one for all members.",
+            ),
+            flag(
+                "distributed-tracing-instance-id",
+                Text,
+                "",
+                "Instance ID in traces. Use a different one for each member.",
+            ),
+            flag(
+                "distributed-tracing-sampling-rate",
+                Int,
+                "0",
+                "Requests per million to trace, of those without a trace context. The others follow their caller.",
+            ),
         ],
     },
     Section {

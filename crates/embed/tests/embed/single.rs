@@ -9,6 +9,7 @@ use std::path::Path;
 use cetera_embed::{Client, Error, Options};
 use cetera_testbed::process::free_address;
 use tempfile::tempdir;
+use tokio::io::AsyncReadExt as _;
 
 use crate::{get, put, soon, start};
 
@@ -145,4 +146,23 @@ async fn the_client_port_does_not_reveal_the_programs_arguments() {
     write!(stream, "GET /debug/vars HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();
     stream.read_to_string(&mut response).unwrap();
     assert!(response.contains("\"cmdline\": []"), "{response}");
+}
+
+#[tokio::test]
+async fn a_member_exports_spans_until_it_stops() {
+    let (dir, collector) = (tempdir().unwrap(), tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let options = Options::new(&dir)
+        .flag("enable-distributed-tracing", "true")
+        .flag("distributed-tracing-address", collector.local_addr().unwrap().to_string())
+        .flag("distributed-tracing-sampling-rate", "1000000");
+    let member = start(&options).await;
+    put(&member.client(), "traced-key", "1").await;
+    // Closing the first connection fails the initial, empty export. The spans follow on the next one.
+    drop(soon(collector.accept()).await.unwrap());
+    let ((mut connection, _), mut received) = (soon(collector.accept()).await.unwrap(), Vec::new());
+    while !String::from_utf8_lossy(&received).contains("traced-key") {
+        assert_ne!(soon(connection.read_buf(&mut received)).await.unwrap(), 0);
+    }
+    soon(member.shutdown()).await.unwrap();
+    soon(connection.read_to_end(&mut received)).await.unwrap();
 }

@@ -232,7 +232,7 @@ impl Client {
 
     /// Builds the gRPC metadata for a request.
     pub(super) fn metadata(&self, token: &Token, deadline: Option<Instant>) -> HeaderMap {
-        let mut metadata = HeaderMap::with_capacity(8);
+        let mut metadata = self.scope.forwarded.as_deref().cloned().unwrap_or_else(|| HeaderMap::with_capacity(8));
         metadata.insert("client-api-version", HeaderValue::from_static("3.7"));
         if let Some(token) = &token.value {
             metadata.insert("token", token.clone());

@@ -413,6 +413,11 @@ conditions! {
         remedy: "Reduce the load, or raise the limit that the status names.",
         ..WARNING
     },
+    TracingFailing = "tracing_failing" => Row {
+        message: "Its trace collector is unreachable, too slow or rejecting spans. Requests are not affected.",
+        remedy: "Check the collector at --distributed-tracing-address, or sample fewer requests.",
+        ..WARNING
+    },
     ClusterUnrecorded = "cluster_unrecorded" => Row {
         message: "It cannot record in the release's ConfigMap that the cluster exists, so members that all lose \
             their volumes would start empty.",

@@ -32,7 +32,11 @@ pub(super) async fn serve(
         return refusal(exhausted());
     }
     let (head, body) = request.into_parts();
-    let caller = Caller::new(route, &head.headers);
+    let mut caller = Caller::new(route, &head.headers);
+    // Clients share upstream watches, so those belong to no client's trace.
+    if method.id != MethodId::Watch {
+        caller.forward_trace_context(&head.headers);
+    }
     let mut requests = Requests::new(&head.headers, body, Arc::clone(&admission.requests));
     let deadline = match Deadline::of(method, &head.headers) {
         Ok(deadline) => deadline,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cetera_etcd::raw::Status;
 use cetera_etcd::{Client, Code};
 use cetera_proto::cause::Cause;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use tokio::time::{Instant, sleep};
 
 use super::pool::{Member, Pool, Tolerance, lock};
@@ -59,6 +59,9 @@ impl Route {
     }
 }
 
+/// Twice the trace state that W3C asks a system to pass on.
+const TRACE_HEADER_BYTES_MAX: usize = 1_024;
+
 /// The metadata that the proxy forwards.
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub(super) struct Metadata {
@@ -72,6 +75,7 @@ pub(super) struct Caller {
     pub(super) metadata: Metadata,
     /// Whether the client is etcd's Go client (W-7).
     pub(super) is_clientv3: bool,
+    trace_context: Option<Arc<HeaderMap>>,
 }
 
 /// The kind of RPC, which determines how it is retried.
@@ -110,7 +114,19 @@ impl Caller {
         let token = text("token").or_else(|| text("authorization")).map(str::to_string);
         let user_agent = text("user-agent").unwrap_or_default().as_bytes();
         let is_clientv3 = cetera_proto::watch::is_clientv3(user_agent, headers.contains_key("client-api-version"));
-        Caller { route, is_clientv3, metadata: Metadata { token, wants_leader: text("hasleader") == Some("true") } }
+        let metadata = Metadata { token, wants_leader: text("hasleader") == Some("true") };
+        Caller { route, is_clientv3, metadata, trace_context: None }
+    }
+
+    /// Makes the members' spans children of the client's, if it has sent a trace context.
+    pub(super) fn forward_trace_context(&mut self, headers: &HeaderMap) {
+        let pair = |name: &'static str| {
+            let value = headers.get(name).filter(|value| value.len() <= TRACE_HEADER_BYTES_MAX)?;
+            // A clone would keep the connection's read buffer alive.
+            Some((HeaderName::from_static(name), HeaderValue::from_bytes(value.as_bytes()).ok()?))
+        };
+        self.trace_context =
+            pair("traceparent").map(|parent| Arc::new(pair("tracestate").into_iter().chain([parent]).collect()));
     }
 
     /// Returns the same connection's caller without a token or a leader requirement.
@@ -136,6 +152,7 @@ impl Caller {
             Some(token) => member.client().with_token_raw(Some(token)),
             None => member.client(),
         };
+        let client = client.forwarding(self.trace_context.clone());
         if self.metadata.wants_leader { client.require_leader() } else { client }
     }
 

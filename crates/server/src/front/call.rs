@@ -23,6 +23,7 @@ use super::local::LocalSink;
 use super::message::percent_encode;
 use super::pings::Load;
 use crate::requests::RequestRecord;
+use crate::requests::trace::{TRACE_BYTES, Trace};
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
@@ -41,6 +42,7 @@ pub(crate) struct Call {
     /// `None` once the latency has been recorded.
     pub(crate) started_at: Option<Instant>,
     pub(crate) record: Option<Box<RequestRecord>>,
+    pub(crate) trace: Option<Box<Trace>>,
     /// The companion task, woken when output is queued or the call is removed.
     pub(crate) companion: Option<Waker>,
     /// Set even if the companion has not been polled yet.
@@ -106,6 +108,7 @@ impl Call {
             deadline_ms,
             started_at: None,
             record: None,
+            trace: None,
             companion: None,
             has_companion: false,
             charge: account.charge(purpose, CALL_BYTES),
@@ -126,6 +129,11 @@ impl Call {
     /// Adds memory that lives as long as the call.
     pub(crate) fn keep(&mut self, bytes: usize) {
         self.charge.resize(self.charge.bytes() + bytes);
+    }
+
+    pub(crate) fn set_trace(&mut self, trace: Box<Trace>) {
+        self.keep(TRACE_BYTES);
+        self.trace = Some(trace);
     }
 
     /// Returns whether the call takes only one request, and has received it.

@@ -7,6 +7,7 @@ mod written;
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -89,6 +90,8 @@ pub(crate) struct ClientInfo {
     /// `peer` without its common name. The services identify a connection by this allocation, so all requests share it.
     pub(crate) nameless_peer: Arc<PeerIdentity>,
     pub(crate) is_secure: bool,
+    /// The server's end of a TCP connection, if tracing is enabled.
+    pub(crate) local_address: Option<SocketAddr>,
 }
 
 impl ClientInfo {
@@ -97,7 +100,7 @@ impl ClientInfo {
             None => Arc::clone(&peer),
             Some(_) => Arc::new(PeerIdentity { common_name: None, ..(*peer).clone() }),
         };
-        ClientInfo { peer, nameless_peer, is_secure }
+        ClientInfo { peer, nameless_peer, is_secure, local_address: None }
     }
 
     pub(crate) fn has_common_name(&self) -> bool {

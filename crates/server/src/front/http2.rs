@@ -42,6 +42,7 @@ use super::ledger::{Account, CALL_BYTES, Payload, Purpose};
 use super::message::{Assembler, is_grpc, timeout_ms};
 use super::pings::{GOAWAY, Guard, Load};
 use crate::metrics::process::MEMORY;
+use crate::requests::trace::{Trace, W3C};
 
 /// Locally reset streams that `h2` remembers.
 const LOCAL_RESETS_MAX: usize = 1_024;
@@ -114,7 +115,10 @@ pub(crate) async fn serve(
             let Ok((request, respond)) = accepted else { return Poll::Ready(()) };
             *streams += 1;
             match serves_grpc.then(|| read_head(&request)) {
-                Some(Ok(head)) => {
+                Some(Ok(mut head)) => {
+                    if let Some(tracer) = &frontend.observer.tracer {
+                        head.trace = tracer.sample(request.headers(), &W3C, pages.client_info.local_address);
+                    }
                     accept(&frontend, (&load, &account, unary), &peer, head, request.into_body(), respond, cx);
                 }
                 Some(Err((http, status))) if serving == Serving::Grpc || is_meant_as_grpc(&request) => {
@@ -223,6 +227,7 @@ struct Head {
     /// 0 means already expired.
     timeout_ms: Option<u64>,
     encoding: Option<Box<str>>,
+    trace: Option<Box<Trace>>,
 }
 
 fn accept(
@@ -270,6 +275,9 @@ fn accept(
     });
     let stream = respond.stream_id().as_u32();
     let mut call = Call::http2(method, respond, ends_at_ms, load, account);
+    if let Some(trace) = head.trace {
+        call.set_trace(trace);
+    }
     let is_whole = end && failed.is_none() && early.is_empty() && first.is_some() && assembler.is_between_messages();
     call.has_companion = !is_whole || method.is_open_ended();
     if is_whole {
@@ -359,7 +367,7 @@ fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)
     }
     let path = request.uri().path();
     match services::method(path) {
-        Some(method) => Ok(Head { method, metadata, timeout_ms: timeout, encoding }),
+        Some(method) => Ok(Head { method, metadata, timeout_ms: timeout, encoding, trace: None }),
         None => Err((StatusCode::OK, other(Code::Unimplemented, unknown_method_message(path)))),
     }
 }

@@ -137,6 +137,15 @@ pub(super) struct NewConnection {
     accepts_plaintext: bool,
 }
 
+impl NewConnection {
+    pub(super) fn local_address(&self) -> Option<SocketAddr> {
+        match &self.socket {
+            Loose::Tcp(stream) => stream.local_addr().ok(),
+            Loose::Unix(_) => None,
+        }
+    }
+}
+
 /// Accepts connections until the task is aborted.
 pub(super) async fn accept(bound: Bound, budget: Arc<Budget>, dispatch: impl Fn(NewConnection)) {
     let Bound { listener, serving, tls, accepts_plaintext, guard: _guard } = bound;

@@ -25,6 +25,7 @@ use super::abort::Abort;
 use super::call::Call;
 use super::ledger;
 use super::message::{PREFIX_BYTES, too_large};
+use crate::requests::trace::Trace;
 
 /// Request bytes that one call may add to a batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -73,6 +74,14 @@ impl Frontend {
 }
 
 impl LocalCall {
+    /// Attaches the trace of a sampled call, before its first message.
+    pub(crate) fn traced(self, trace: Option<Box<Trace>>) -> LocalCall {
+        if let Some(trace) = trace {
+            self.frontend.with(self.call, |call| call.set_trace(trace));
+        }
+        self
+    }
+
     /// Sends a message, waiting for backpressure to clear. Fails with the call's status if it has ended.
     pub(crate) async fn send(&self, message: Bytes) -> Result<(), Status> {
         if message.len() > self.frontend.max_message_bytes {

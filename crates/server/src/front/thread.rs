@@ -281,11 +281,12 @@ impl Connections {
         let this = self.clone();
         spawn_local(async move {
             let (serving, _share, _counted) = (connection.serving, share, Arc::clone(&connection.counted));
+            let local_address = this.frontend.observer.tracer.as_ref().and_then(|_| connection.local_address());
             // The large futures are boxed, so that a connection holds only the memory of its current stage.
             let Some((stream, peer)) = Box::pin(this.handshaker.establish(connection, &this.http2)).await else {
                 return;
             };
-            let client_info = ClientInfo::new(peer, matches!(stream, Either::Right(_)));
+            let client_info = ClientInfo { local_address, ..ClientInfo::new(peer, matches!(stream, Either::Right(_))) };
             // The first bytes decide, whatever ALPN has selected (H-20).
             let Ok(Ok((protocol, io))) = within(HEADER_READ_TIMEOUT, peek(stream)).await else { return };
             match protocol {

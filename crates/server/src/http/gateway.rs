@@ -24,6 +24,7 @@ use http::{Request, Response, StatusCode, Version};
 use self::body::Requests;
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, RequestBody, full};
+use crate::requests::trace::{ContextHeaders, Trace, W3C};
 
 /// Allowed size of JSON relative to protobuf. Base64 adds a third; the rest covers names, whitespace and escapes.
 const JSON_LEN_FACTOR: usize = 2;
@@ -62,6 +63,7 @@ async fn call_service(
     let headers = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
     let metadata = Metadata::of(headers)?;
     let client_info = request.extensions().get::<ClientInfo>().cloned();
+    let trace = sample(&frontend, &request);
     // Other versions have no chunks.
     let line_budget = (request.version() == Version::HTTP_11).then_some(&frontend.memory);
     let mut requests = Requests::new(&frontend, call, request.into_body());
@@ -77,7 +79,8 @@ async fn call_service(
     if timeout_ms == Some(0) {
         return Err(Status::deadline_exceeded());
     }
-    let opened = frontend.open_local(call.method(), call_metadata(metadata, client_info.as_ref()), timeout_ms);
+    let opened =
+        frontend.open_local(call.method(), call_metadata(metadata, client_info.as_ref()), timeout_ms).traced(trace);
     if is_streaming {
         return Ok(lines::respond(opened, call, first, Some(requests), line_budget).await);
     }
@@ -90,6 +93,15 @@ async fn call_service(
         opened.half_close();
     }
     unary::respond(opened, call).await
+}
+
+/// Samples a request by the context in its gRPC metadata, as etcd does, or else in the standard HTTP headers.
+fn sample(frontend: &Frontend, request: &Request<RequestBody>) -> Option<Box<Trace>> {
+    static METADATA: ContextHeaders =
+        [HeaderName::from_static("grpc-metadata-traceparent"), HeaderName::from_static("grpc-metadata-tracestate")];
+    let (tracer, headers) = (frontend.observer.tracer.as_ref()?, request.headers());
+    let names = if headers.contains_key(&METADATA[0]) { &METADATA } else { &W3C };
+    tracer.sample(headers, names, request.extensions().get::<ClientInfo>().and_then(|client| client.local_address))
 }
 
 /// Drops the certificate's common name: as in etcd, only a token identifies a gateway user.

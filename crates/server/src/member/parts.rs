@@ -1,4 +1,4 @@
-//! Creates a member's listeners, peer transport, audit log and frontend threads.
+//! Creates a member's listeners, peer transport, audit log, trace exporter and frontend threads.
 
 mod listeners;
 
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cetera_config::Config;
 use cetera_net::tls;
+use cetera_otlp::Exporter;
 use cetera_services::NodeAccess as _;
 use cetera_services::hub::HubOptions;
 use cetera_tls::Tls;
@@ -24,10 +25,14 @@ use crate::peer::{PeerListener, PeerOptions, Peers, PeersHandle};
 use crate::requests::RequestObserver;
 use crate::requests::audit;
 use crate::requests::slow::Slow;
+use crate::requests::trace::{Tracer, Tracing};
 use crate::rpc::{RpcServices, Settings, watch::WatchService};
 
 /// Request messages may exceed `--max-request-bytes` by this much (G-2).
 const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
+/// Unsent spans may take this much, which holds about 10,000 writes, or a fraction of the memory limit if that is less.
+const SPAN_BYTES_MAX: usize = 8 << 20;
+const SPAN_MEMORY_DIVISOR: usize = 64;
 
 pub(super) fn client_tls(config: &Config) -> Result<Option<Tls>, String> {
     has_client_tls(config).then(|| tls::load(config.client_tls.clone())).transpose()
@@ -79,6 +84,16 @@ pub(super) fn open_audit_log(config: &Config) -> Result<Option<(audit::Writer, b
     Ok(Some((audit::Writer::open(path, config.log_rotation.as_ref()).map_err(failed)?, *reads)))
 }
 
+pub(super) fn start_tracing(config: &Config, running: &Running) -> Result<Option<Exporter>, String> {
+    let Some(tracing) = &config.tracing else { return Ok(None) };
+    let bytes_max = SPAN_BYTES_MAX.min(crate::memory::available_bytes(config.memory_limit) / SPAN_MEMORY_DIVISOR);
+    let exporter = Exporter::start(&tracing.address, &tracing.service_name, &tracing.instance_id, bytes_max)
+        .map_err(|error| format!("cannot start the trace exporter's thread: {error}"))?;
+    running.handle.tracing().get_or_init(|| Arc::new(Tracing::new(exporter.queue(), tracing)));
+    cetera_log::info!("distributed tracing setup enabled");
+    Ok(Some(exporter))
+}
+
 pub(super) fn start_frontends(
     config: &Config,
     running: &Running,
@@ -128,6 +143,7 @@ pub(super) fn start_frontends(
                 auth: Box::new(move || Arc::clone(&names.published().auth)),
                 slow: Some(Slow::new(apply, unary)),
                 audit: handle.audit_log().get().cloned(),
+                tracer: handle.tracing().get().map(|tracing| Tracer::new(Arc::clone(tracing), frontend)),
             },
             memory: handle.memory(),
             services: Box::new(RpcServices::new(frontend, handle.clone(), Arc::clone(&settings), watch)),

@@ -43,6 +43,7 @@ use crate::forecast::Forecast;
 use crate::observed::Observed;
 use crate::peer::{PeerNode, PeersHandle};
 use crate::requests::audit::{AuditLog, Line};
+use crate::requests::trace::Tracing;
 
 /// Receives replies and changes for one frontend thread.
 pub trait MailBox: Send + Sync {
@@ -87,6 +88,7 @@ struct Shared {
     observed: Mutex<Observed>,
     revision_times: Arc<RevisionTimes>,
     audit_log: OnceLock<Arc<AuditLog>>,
+    tracing: OnceLock<Arc<Tracing>>,
 }
 
 /// Callers other than frontends that wait for mail, by slot.
@@ -142,12 +144,18 @@ impl NodeHandle {
             observed: Mutex::default(),
             revision_times: Arc::default(),
             audit_log: OnceLock::new(),
+            tracing: OnceLock::new(),
         }))
     }
 
     /// Set while the member starts, if it has `--audit-log`.
     pub(crate) fn audit_log(&self) -> &OnceLock<Arc<AuditLog>> {
         &self.0.audit_log
+    }
+
+    /// Set while the member starts, if it has `--enable-distributed-tracing`.
+    pub(crate) fn tracing(&self) -> &OnceLock<Arc<Tracing>> {
+        &self.0.tracing
     }
 
     /// Adds a line to the audit log, if there is one.

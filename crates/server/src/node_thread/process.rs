@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use cetera_log as log;
 use cetera_net::clock;
-use cetera_node::Published;
-use cetera_node::event::{Event, EventBatch, Reply, Ticket, WalWrite};
+use cetera_node::event::{Effects, Event, EventBatch, Reply, Ticket, WalWrite};
 use cetera_node::job::{Job, JobDone, Lane, Loader};
 use cetera_node::shell::{Environment, LogSpace, Phase};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::tally::Tally;
+use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::transport::Mail;
 use cetera_state::auth::TokenEffect;
@@ -54,6 +54,15 @@ impl Environment for Process {
         if let Some(queued_at) = self.handle.take(events, &mut self.mailboxes) {
             let now = Instant::now();
             pauses::record(Pause::NodeQueue(Wait::of(now - queued_at, now - self.stepped_at)), now - queued_at);
+        }
+        if let Some(tracing) = self.handle.tracing().get() {
+            tracing.writes.before_step(events);
+        }
+    }
+
+    fn stepped(&mut self, node: &Node, effects: &Effects) {
+        if let Some(tracing) = self.handle.tracing().get() {
+            tracing.writes.stepped(node, effects);
         }
     }
 

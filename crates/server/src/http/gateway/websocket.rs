@@ -27,7 +27,7 @@ use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 
 use super::metered::Metered;
 use super::output::{Chunk, Output};
-use super::{call_metadata, error_response, value_max};
+use super::{call_metadata, error_response, sample, value_max};
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, RequestBody, full};
 use crate::front::ledger::Purpose;
@@ -68,6 +68,7 @@ pub(in crate::http) fn respond(
         ..Metadata::default()
     };
     let metadata = call_metadata(metadata, request.extensions().get::<ClientInfo>());
+    let trace = sample(&frontend, &request);
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::task::spawn_local(async move {
         let Ok(io) = upgraded.await else { return };
@@ -78,7 +79,7 @@ pub(in crate::http) fn respond(
         let (pending, charge) = (Rc::default(), frontend.ledger.open().charge(Purpose::Subscribed, 0));
         let io = Metered { io: TokioIo::new(io), pending: Rc::clone(&pending), charge };
         let socket = WebSocketStream::from_raw_socket(io, Role::Server, Some(config)).await;
-        let opened = frontend.open_local(call.method(), metadata, None);
+        let opened = frontend.open_local(call.method(), metadata, None).traced(trace);
         run_session(opened, call, socket, Values::new(value_max), &pending).await;
     });
     response
