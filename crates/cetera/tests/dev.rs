@@ -232,3 +232,21 @@ fn startup_failures_are_reported() {
     let out = command(&["--help"]).output().expect("the binary runs");
     assert!(out.status.success() && String::from_utf8_lossy(&out.stdout).starts_with("Usage: cetera dev"));
 }
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_cluster_with_authentication_is_tracked_and_resumed() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let args = ["--data-dir", dir.path().to_str().expect("UTF-8"), "--", "--bcrypt-cost=4"];
+    let mut dev = Dev::serving(&args);
+    dev.told("put k kept\nuser add root:pw\nuser grant-role root root\nauth enable", "Authentication Enabled");
+    dev.told("quit", "");
+    assert_eq!(dev.ended().code(), Some(0));
+
+    let mut dev = Dev::serving(&args);
+    let first = dev.endpoints.split(',').next().expect("an endpoint").to_owned();
+    dev.told(&format!("get k --user=root:pw --endpoints={first}"), "kept");
+    assert!(dev.told("status", "m3 ").iter().any(|line| line.contains("running") && line.contains("3.7.5")));
+    dev.told("wait\nkill leader\nwait\nquit", "killed");
+    assert_eq!(dev.ended().code(), Some(0));
+}

@@ -5,14 +5,13 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use cetera_etcd::MemberStatus;
 use cetera_formats::redact_value;
 
 use super::member::{self, Member};
 use super::options::Options;
 use super::plan::Plan;
 use super::say;
-use super::status::StatusClient;
+use super::status::{MemberStatus, StatusClient};
 use crate::commands::{self, TOOLS};
 
 /// The default line count of `logs`.
@@ -76,7 +75,7 @@ impl Cluster {
             .collect();
         let Some(Some(first)) = running.first() else { return false };
         running.iter().all(|status| status.is_some_and(|status| status.leader == first.leader))
-            && running.iter().flatten().any(|status| Some(status.header.member_id) == first.leader)
+            && running.iter().flatten().any(|status| Some(status.id) == first.leader)
     }
 
     fn statuses(&self) -> Vec<Option<MemberStatus>> {
@@ -104,9 +103,9 @@ impl Cluster {
                 "{:<8}{:<18}{state:<14}{role:<11}{:<6}{:<10}{:<9}{pid:<8}{}",
                 member.name(),
                 member.place.client,
-                number(|status| status.header.raft_term),
-                number(|status| status.header.revision.max(0) as u64),
-                number(|status| status.raft_applied_index),
+                number(|status| status.term),
+                number(|status| status.revision),
+                number(|status| status.applied),
                 status.as_ref().map_or("-", |status| &status.version),
             );
         }
@@ -194,7 +193,7 @@ impl Cluster {
             let statuses = self.statuses();
             let leaders = statuses.iter().enumerate().filter(|(_, status)| is_leader(status));
             // A partitioned leader may not know yet that it was replaced.
-            let leader = leaders.max_by_key(|(_, status)| status.as_ref().map_or(0, |status| status.header.raft_term));
+            let leader = leaders.max_by_key(|(_, status)| status.as_ref().map_or(0, |status| status.term));
             return leader.map(|(n, _)| vec![n]).ok_or_else(|| "the cluster has no leader".to_owned());
         }
         let number = word.strip_prefix('m').unwrap_or(word).parse::<usize>().ok();
@@ -212,8 +211,8 @@ impl Cluster {
 
     fn ctl(&self, words: &[&str]) -> Result<Child, String> {
         let mut command = Command::new(&self.current_exe);
-        command.args(["ctl", "--endpoints", &self.plan.endpoints()]).args(words);
-        command.env_remove("ETCDCTL_ENDPOINTS");
+        // A typed `--endpoints` replaces the variable, whereas it would add to another flag.
+        command.arg("ctl").args(words).env("ETCDCTL_ENDPOINTS", self.plan.endpoints());
         // An editor or a password prompt needs the terminal, but a command must not consume the rest of a script.
         if !std::io::stdin().is_terminal() {
             command.stdin(Stdio::null());

@@ -74,11 +74,10 @@ impl Prompt {
         let _ = self.requests.send(());
     }
 
-    /// Ends the request and restores the terminal.
+    /// Ends the request and restores the terminal, which a killed command such as `top` may also have changed.
     pub(super) fn finish(&mut self) {
-        if std::mem::take(&mut self.is_pending)
-            && let Some(settings) = &self.settings
-        {
+        self.is_pending = false;
+        if let Some(settings) = &self.settings {
             let _ = tcsetattr(stdin(), OptionalActions::Now, settings);
         }
     }
