@@ -5,6 +5,7 @@ mod http;
 mod invalid;
 mod large;
 mod patroni;
+mod redirect;
 mod waiting;
 mod watch;
 

@@ -1,12 +1,12 @@
-//! Serves the web console at `/ui/`.
+//! Serves the web console at `/ui/`, and redirects browsers to it from `/`.
 
 mod assets;
 
 use bytes::Bytes;
 use cetera_config::ConsoleMode;
 use http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName,
-    HeaderValue, IF_NONE_MATCH, LOCATION, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName,
+    HeaderValue, IF_NONE_MATCH, LOCATION, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{Method, Request, Response, StatusCode};
 
@@ -26,6 +26,10 @@ const HEADERS: [(HeaderName, &str); 4] = [
 /// Returns `None` if the console is off or the path is not one of its own.
 pub(super) fn respond<B>(mode: ConsoleMode, request: &Request<B>) -> Option<Response<Body>> {
     let path = request.uri().path();
+    if mode != ConsoleMode::Off && path == "/" && wants_html(request) {
+        // A browser would remember a permanent redirect after the console is turned off.
+        return Some(with(StatusCode::FOUND, Bytes::new(), [(LOCATION, "/ui/"), (VARY, "Accept")]));
+    }
     if mode == ConsoleMode::Off || !PATHS.iter().any(|pattern| super::matches(pattern, path)) {
         return None;
     }
@@ -34,6 +38,17 @@ pub(super) fn respond<B>(mode: ConsoleMode, request: &Request<B>) -> Option<Resp
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     Some(response)
+}
+
+/// Returns whether a request names HTML as acceptable. Probes and `curl` send `*/*`, and get etcd's 404.
+fn wants_html<B>(request: &Request<B>) -> bool {
+    let is_html = |range: &str| {
+        let mut parts = range.split(';').map(str::trim);
+        parts.next().is_some_and(|name| name.eq_ignore_ascii_case("text/html"))
+            && !parts.any(|part| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0)))
+    };
+    let accepted = request.headers().get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    matches!(*request.method(), Method::GET | Method::HEAD) && accepted.flat_map(|it| it.split(',')).any(is_html)
 }
 
 fn serve<B>(mode: ConsoleMode, path: &str, request: &Request<B>) -> Response<Body> {
