@@ -1,5 +1,7 @@
 //! Implements `top`, which ranks the clients, prefixes and keys of the whole cluster by their recent activity.
 
+mod keyboard;
+
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
@@ -8,10 +10,11 @@ use cetera_proto::ceterapb::top_request::Order;
 use cetera_proto::ceterapb::{Activity, Ranking, RankingRow, TopRequest, TopResponse};
 use serde_json::{Value, json};
 
+use self::keyboard::Keyboard;
 use super::{MAINTENANCE, limit};
 use crate::cli::report::json_line;
 use crate::cli::{Command, Flag, Invocation, print};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::columns::{self, size};
 
@@ -55,26 +58,41 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let is_screen = std::io::stdout().is_terminal() && session.format.is_simple() && !flags.bool("once");
     let mut top = session.call_own("top", &request)?;
-    let mut problem = None;
+    if is_screen {
+        return session.block_on(async {
+            let mut keyboard = Keyboard::open()?;
+            tokio::select! {
+                quit = keyboard.wait_for_quit() => quit,
+                failed = refresh(&session, &request, top, flags.duration("interval")) => failed,
+            }
+        });
+    }
     loop {
         print(
             match session.format.is_json() {
                 true => json_line(&to_json(&top).to_string()),
-                false if is_screen => screen(&top, problem),
                 false => lines(&top, usize::MAX).join("\n") + "\n",
             }
             .as_bytes(),
         )?;
-        if flags.bool("once") || !is_screen && !flags.changed("interval") {
+        if flags.bool("once") || !flags.changed("interval") {
             return Ok(());
         }
         std::thread::sleep(flags.duration("interval"));
+        top = session.call_own("top", &request)?;
+    }
+}
+
+/// Redraws the screen until it cannot be written.
+async fn refresh(session: &Session, request: &TopRequest, mut top: TopResponse, every: Duration) -> Result<(), Exit> {
+    let mut problem = None;
+    loop {
+        print(screen(&top, problem).as_bytes())?;
+        tokio::time::sleep(every).await;
         // An operator needs the view most while members fail.
-        problem = None;
-        match session.call_own("top", &request) {
-            Ok(next) => top = next,
-            Err(_) if is_screen => problem = Some("The cluster is not responding, so this view is out of date."),
-            Err(error) => return Err(error),
+        match rpc::quietly(rpc::paced(&session.client, request)).await {
+            Ok(next) => (top, problem) = (next, None),
+            Err(_) => problem = Some("The cluster is not responding, so this view is out of date."),
         }
     }
 }
@@ -83,7 +101,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 fn screen(top: &TopResponse, problem: Option<&str>) -> String {
     let window = rustix::termios::tcgetwinsize(std::io::stdout()).ok().filter(|it| it.ws_row > 1 && it.ws_col > 0);
     let (height, width) = window.map_or((usize::MAX, usize::MAX), |it| (usize::from(it.ws_row) - 1, it.ws_col.into()));
-    let with_rows = |rows| problem.map(str::to_owned).into_iter().chain(lines(top, rows)).collect::<Vec<_>>();
+    let footer = || std::io::stdin().is_terminal().then(|| "Press q to quit.".to_owned());
+    let with_rows =
+        |rows| problem.map(str::to_owned).into_iter().chain(lines(top, rows)).chain(footer()).collect::<Vec<_>>();
     let fitting = (3..=200).rev().map(with_rows).find(|lines| lines.len() <= height).unwrap_or_else(|| with_rows(3));
     let lines = fitting.iter().take(height).map(|line| line.chars().take(width).chain(['\n']).collect::<String>());
     lines.fold(CLEAR_SCREEN.to_owned(), |screen, line| screen + &line)
