@@ -1,6 +1,6 @@
 //! Declares flags and stores their values.
 
-use cetera_formats as go;
+use cetera_formats::{self as go, Unit};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -30,11 +30,13 @@ pub struct Flag {
     pub default: &'static str,
     /// The help text.
     pub usage: &'static str,
+    /// The meaning of a bare number, if the flag also takes a size or a duration.
+    pub unit: Option<Unit>,
 }
 
 impl Flag {
     const fn new(name: &'static str, kind: Kind, default: &'static str, usage: &'static str) -> Flag {
-        Flag { name, letter: None, kind, default, usage }
+        Flag { name, letter: None, kind, default, usage, unit: None }
     }
 
     pub const fn bool(name: &'static str, usage: &'static str) -> Flag {
@@ -71,14 +73,44 @@ impl Flag {
         self
     }
 
-    fn check(&self, text: &str) -> Result<(), String> {
-        match self.kind {
+    pub const fn bytes(self) -> Flag {
+        Flag { unit: Some(Unit::Bytes), ..self }
+    }
+
+    pub const fn seconds(self) -> Flag {
+        Flag { unit: Some(Unit::Seconds), ..self }
+    }
+
+    pub const fn years(self) -> Flag {
+        Flag { unit: Some(Unit::Years), ..self }
+    }
+
+    /// Describes the valid values, unless any text is valid.
+    pub fn expected(&self) -> Option<&'static str> {
+        self.unit.map(Unit::syntax).or(match self.kind {
+            Kind::Bool => Some(go::SWITCH_SYNTAX),
+            Kind::Int => Some("an integer"),
+            Kind::Uint => Some("a non-negative integer"),
+            Kind::Duration => Some(go::DURATION_SYNTAX),
+            Kind::Text | Kind::Texts => None,
+        })
+    }
+
+    /// Validates a value, and converts a size or duration in a numeric flag to a number.
+    fn canonical(&self, text: &str) -> Result<String, String> {
+        // etcdctl ignores a variable such as `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=yes`, so its syntax must not grow.
+        let is_go = crate::warning::is_silent();
+        let checked = match self.kind {
+            Kind::Bool if is_go => go::parse_go_bool(text).map(drop),
             Kind::Bool => go::parse_bool(text).map(drop),
             Kind::Int => go::parse_int(text, 0).map(drop),
             Kind::Uint => go::parse_uint(text, 0).map(drop),
+            Kind::Duration if is_go => go::parse_go_duration(text).map(drop),
             Kind::Duration => go::parse_duration(text).map(drop),
             Kind::Text | Kind::Texts => Ok(()),
-        }
+        };
+        let converted = || Some(self.unit.filter(|_| !is_go)?.count(text)?.to_string());
+        checked.map(|()| text.to_owned()).or_else(|error| converted().ok_or(error))
     }
 }
 
@@ -106,12 +138,12 @@ impl Values {
     /// Validates and sets a value.
     pub fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
         let value = self.values.get_mut(name).expect("only flags that were found are set");
-        value.flag.check(text)?;
+        let text = &value.flag.canonical(text)?;
         if value.flag.kind == Kind::Texts && value.changed && !value.text.is_empty() {
             value.text.push(',');
             value.text.push_str(text);
         } else {
-            value.text = text.to_string();
+            value.text.clone_from(text);
         }
         value.raw = None;
         value.changed = true;
@@ -162,6 +194,12 @@ impl Values {
 
     pub fn uint(&self, name: &str) -> u64 {
         go::parse_uint(self.text(name), 0).expect("checked when set")
+    }
+
+    /// Returns the value of a text flag in its [`Flag::unit`], or `None` if it is invalid. A bare number is decimal.
+    pub fn amount(&self, name: &str) -> Option<i64> {
+        let text = self.text(name).trim();
+        text.parse().ok().or_else(|| self.find(name)?.unit?.count(text))
     }
 
     pub fn duration(&self, name: &str) -> Duration {

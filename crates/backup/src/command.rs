@@ -34,6 +34,11 @@ pub fn main(args: Vec<OsString>) -> i32 {
     cetera_args::report::main(&ROOT, args, cetera_formats::message)
 }
 
+/// Returns the root of the command tree.
+pub fn root() -> &'static Command {
+    &ROOT
+}
+
 fn no_command(invocation: &Invocation) -> Result<(), Exit> {
     cetera_args::misused(invocation, "expected one of the commands list, verify, restore, check and keygen")
 }

@@ -10,7 +10,7 @@ mod location;
 mod store;
 mod time;
 
-pub use self::command::main;
+pub use self::command::{main, root};
 pub use self::keys::{generate_key, load_keys};
 pub use self::location::Location;
 pub use self::store::{Access, open};

@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn invalid_settings_are_rejected() {
-        for text in ["7", "-1h", "-1d", "1d-1h", "d", "1h1d", "1w", "", "999999999d", "7 d"] {
+        for text in ["7", "-1h", "-1d", "1d-1h", "d", "1w", "", "999999999d", "7 d"] {
             let stop = read(&[URL, "--backup-retention", text]).expect_err(text);
             assert!(matches!(&stop, Stop::Usage(line) if line.contains("such as 30s, 12h or 7d")), "{text}: {stop:?}");
         }

@@ -17,21 +17,21 @@ mod yaml;
 
 use std::fmt::Write as _;
 
-use cetera_formats::{MASK as REDACTED, check_url_passwords, escape, message, redact_value};
+use cetera_formats::{MASK as REDACTED, Unit, check_url_passwords, escape, message, redact_value};
 pub use cetera_formats::{format_duration as go_duration, parse_unsigned_duration as parse_duration};
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
     Text,
-    /// A boolean in any of Go's spellings. On the command line, a value requires `=`.
+    /// A boolean. On the command line, a value requires `=`.
     Bool,
     /// A signed 64-bit integer.
     Int,
     /// An unsigned 64-bit integer.
     Uint,
-    /// A duration in Go's syntax.
+    /// A duration. As in etcd, a negative one is zero, and a number in the configuration file counts nanoseconds.
     Duration,
-    /// A duration with a unit, which may also be `d` for days. It cannot be negative.
+    /// A duration that needs a unit, and cannot be negative.
     Period,
     /// A number of bytes with an optional unit, or `auto`.
     Size,
@@ -39,7 +39,7 @@ pub enum Kind {
     Urls,
     /// Comma-separated strings.
     List,
-    /// One of the given strings.
+    /// One of the given strings. If `off` is among them, a boolean is also valid.
     Choice(&'static [&'static str]),
     /// A zap log level, case-insensitive.
     Level,
@@ -67,6 +67,8 @@ pub struct Flag {
     pub effect: Effect,
     /// A one-line description for `--help-all`.
     pub help: &'static str,
+    /// The meaning of a bare number, if the flag also takes a size or a duration.
+    pub unit: Option<Unit>,
 }
 
 /// Returns the value of the flag `name` for display, with secrets redacted and control characters escaped.
@@ -178,6 +180,8 @@ pub enum Note {
     Unquoted(String, String),
     /// The configuration file has content after its first YAML document.
     LaterDocuments,
+    /// A flag that was given a malformed value, and a description of the valid ones, which etcd's error lacks.
+    Expected(&'static str, &'static str),
 }
 
 impl Values {
@@ -218,7 +222,10 @@ impl Values {
                 self.set(flag.name, gates::join(self.text(flag.name), text), origin);
             }
             Target::Flag(flag) if flag.name == "log-format" && text.is_empty() => {}
-            Target::Flag(flag) => self.set(flag.name, syntax::canonical(flag.kind, text)?, origin),
+            Target::Flag(flag) => {
+                let explain = |_: &String| notes.extend(flag.expected().map(|it| Note::Expected(flag.name, it)));
+                self.set(flag.name, flag.canonical(text).inspect_err(explain)?, origin);
+            }
             Target::Removed(removed) => {
                 let new = removed.apply(self, text, origin)?;
                 notes.push(new.map_or(Note::Ignored(removed.name), |new| Note::Renamed(removed.name, new)));

@@ -3,12 +3,14 @@
 //! Every member derives the same result from the same flags. The local member must be listed under the peer URLs that
 //! it advertises. Errors use etcd's text.
 
+use std::net::SocketAddr;
+
 use cetera_log as log;
 use cetera_state::id;
 use cetera_state::member::Member;
 
 use super::urls::{self, Resolve, UrlsMap};
-use crate::{Config, Url};
+use crate::{Config, Discovery, Url};
 
 /// The membership of a new cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -31,6 +33,30 @@ impl Founding {
 /// Validates `map` against the local member's configuration and computes the membership.
 pub fn founding(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Result<Founding, String> {
     compute(&config.name, &config.initial_cluster_token, &config.advertise_peer, map, resolve)
+}
+
+/// Checks the flags of a first start, as far as that is possible without DNS or another member.
+pub fn check_offline(config: &Config) -> Result<(), String> {
+    let map = match config.discovery {
+        // The list's own error would quote the value in `--name --discovery-password=VALUE`.
+        Discovery::Flag if config.name.contains('=') => Err("--name must not contain `=`".to_owned()),
+        Discovery::Flag => urls::read_map(&config.initial_cluster),
+        Discovery::Registry(_) if config.join_existing => {
+            Err("discovery URL should not be set when joining existing initial cluster".to_owned())
+        }
+        _ => return Ok(()),
+    };
+    let map = map.map_err(|error| format!("error setting up initial cluster: {error}"))?;
+    let mut needs_dns = false;
+    let mut resolve = |host: &str, port: u16| {
+        let address = host.parse().ok().map(|ip| SocketAddr::new(ip, port).to_string());
+        needs_dns |= address.is_none();
+        address.ok_or_else(String::new)
+    };
+    match founding(config, &map, &mut resolve) {
+        Err(error) if !needs_dns && !config.join_existing => Err(error),
+        _ => own_urls(&config.name, &map).and_then(|_| no_duplicates(&map)),
+    }
 }
 
 fn compute(

@@ -480,6 +480,7 @@ pub fn log_note(note: &Note) {
             "key" = key,
             "value" = value
         ),
+        Note::Expected(..) => {}
         Note::LaterDocuments => {
             log::warning!("ignoring everything after the first YAML document in the configuration file")
         }
@@ -547,9 +548,8 @@ fn log_rotation(values: &Values) -> Result<Option<Rotation>, String> {
     if !values.bool("enable-log-rotation") {
         return Ok(None);
     }
-    let is_file = |output: &String| !matches!(output.as_str(), "default" | "stderr" | "stdout" | "systemd/journal");
     let outputs = log_outputs(values);
-    let files = outputs.iter().filter(|output| is_file(output)).count();
+    let files = outputs.iter().filter(|output| log::is_file(output)).count();
     if files > 1 || (files == 0 && outputs.len() == 1 && outputs[0] != "systemd/journal") {
         let text = "--log-outputs requires a single file path when --log-rotate-config-json is defined";
         return Err(text.to_string());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cetera_formats::parse_duration;
+use cetera_formats::{parse_duration, parse_go_duration};
 use cetera_log as log;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -24,8 +24,9 @@ impl Retention {
             ("revision", Some(number)) => Retention::Revisions(number),
             (_, Some(hours)) => Retention::Time(Duration::from_hours(u32::try_from(hours).unwrap_or(0).into())),
             (_, None) => {
-                let time =
-                    parse_duration(text).map_err(|error| format!("error parsing CompactionRetention: {error}"))?;
+                // A duration in revision mode is a mistake, which is tolerated only as far as etcd tolerates it.
+                let time = if mode == "revision" { parse_go_duration(text) } else { parse_duration(text) };
+                let time = time.map_err(|error| format!("error parsing CompactionRetention: {error}"))?;
                 match mode {
                     "revision" => Retention::Revisions(time.as_nanos().try_into().unwrap_or(i64::MAX)),
                     _ => Retention::Time(time),

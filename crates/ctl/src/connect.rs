@@ -38,12 +38,14 @@ pub const GLOBAL_FLAGS: &[Flag] = &[
         "max-request-bytes",
         "0",
         "client-side request send limit in bytes (if 0, it defaults to 2.0 MiB (2 * 1024 * 1024).)",
-    ),
+    )
+    .bytes(),
     Flag::int(
         "max-recv-bytes",
         "0",
         "client-side response receive limit in bytes (if 0, it defaults to \"math.MaxInt32\")",
-    ),
+    )
+    .bytes(),
     Flag::bool("insecure-transport", "disable transport security for client connections").default("true"),
     Flag::bool("insecure-discovery", "accept insecure SRV records describing cluster endpoints").default("true"),
     Flag::bool(

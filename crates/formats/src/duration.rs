@@ -1,14 +1,23 @@
-//! Parses and formats durations in Go's notation.
+//! Parses and formats durations in Go's notation, extended with days.
 
 use std::time::Duration;
 
 use crate::quote;
 
-/// Parses a duration such as `1m30s`, as `time.ParseDuration` does. A negative duration is returned as zero.
+/// Parses a duration such as `1m30s` or `7d`. A negative duration is returned as zero.
 ///
 /// # Errors
 /// Returns Go's error text if the duration is malformed or exceeds 63 bits of nanoseconds.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    parse(text, true)
+}
+
+/// Works like [`parse_duration`], but rejects days, as `time.ParseDuration` does.
+pub fn parse_go_duration(text: &str) -> Result<Duration, String> {
+    parse(text, false)
+}
+
+fn parse(text: &str, has_days: bool) -> Result<Duration, String> {
     let error = |problem: &str| format!("time: {problem} duration {}", quote(text.as_bytes()));
     let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
     if rest == "0" {
@@ -33,6 +42,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
             "s" => 1_000_000_000,
             "m" => 60_000_000_000,
             "h" => 3_600_000_000_000,
+            "d" if has_days => 86_400_000_000_000,
             "" => return Err(error("missing unit in")),
             _ => return Err(error(&format!("unknown unit {} in", quote(unit.as_bytes())))),
         };
@@ -115,6 +125,7 @@ mod tests {
             ("1h2m3.25s", "1h2m3.25s"),
             ("90s", "1m30s"),
             ("7ns", "7ns"),
+            ("1.5d30m", "36h30m0s"),
             ("3h47m8.274775807s", "3h47m8.274775807s"),
             ("0.5h.5m", "30m30s"),
             ("27m196.857m196.854775807s", "3h47m8.274775807s"),

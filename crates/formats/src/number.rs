@@ -18,11 +18,19 @@ pub fn parse_uint(text: &str, base: u32) -> Result<u64, String> {
     without_underscores(text).and_then(|text| unsigned(text, base)).map_err(|kind| failure("ParseUint", text, kind))
 }
 
-/// Parses a boolean as `strconv.ParseBool` does.
+/// Parses a boolean in any spelling of Go or YAML, in any case.
 pub fn parse_bool(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "1" | "t" | "true" | "y" | "yes" | "on" => Ok(true),
+        "0" | "f" | "false" | "n" | "no" | "off" => Ok(false),
+        _ => Err(failure("ParseBool", text, SYNTAX)),
+    }
+}
+
+/// Works like [`parse_bool`], but accepts only the spellings of `strconv.ParseBool`.
+pub fn parse_go_bool(text: &str) -> Result<bool, String> {
     match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
+        "1" | "t" | "T" | "true" | "TRUE" | "True" | "0" | "f" | "F" | "false" | "FALSE" | "False" => parse_bool(text),
         _ => Err(failure("ParseBool", text, SYNTAX)),
     }
 }

@@ -164,8 +164,8 @@ pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Opt
     let mut opened = Vec::new();
     for output in outputs {
         opened.push(match output.as_str() {
-            "default" | "stderr" | "systemd/journal" => Output::Stderr,
             "stdout" => Output::Stdout,
+            stream if !is_file(stream) => Output::Stderr,
             path => {
                 let opened = LogFile::open(path.as_ref(), rotation).map(Output::File);
                 opened.map_err(|error| io::Error::new(error.kind(), format!("open {path}: {error}")))?
@@ -174,6 +174,11 @@ pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Opt
     }
     *logger() = Logger::new(level, format, opened);
     Ok(())
+}
+
+/// Returns whether an item of `--log-outputs` is a path.
+pub fn is_file(output: &str) -> bool {
+    !matches!(output, "default" | "stderr" | "stdout" | "systemd/journal")
 }
 
 /// Exempts the messages that start with one of `prefixes` from the level, until the logger is configured again.

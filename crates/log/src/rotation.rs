@@ -9,6 +9,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use cetera_formats::{Unit, parse_bool, parse_unsigned_duration};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use jiff::ZonedDateTime;
@@ -49,17 +50,23 @@ impl Rotation {
             None => Ok(0),
             Some(value) => value.as_u64().or(value.as_i64().map(|_| 0)).ok_or_else(|| invalid(key, "an integer")),
         };
+        let text = |key: &str| get(key).and_then(serde_json::Value::as_str);
         let flag = |key: &str| match get(key) {
             None => Ok(false),
-            Some(value) => value.as_bool().ok_or_else(|| invalid(key, "true or false")),
+            Some(value) => {
+                value.as_bool().or_else(|| parse_bool(text(key)?).ok()).ok_or_else(|| invalid(key, "true or false"))
+            }
         };
-        let mib = match number("maxsize")? {
-            0 => DEFAULT_MAX_MIB,
-            mib => mib,
+        let max_bytes = match text("maxsize").and_then(|text| Unit::Bytes.count(text)) {
+            Some(bytes) => bytes.unsigned_abs(),
+            None => number("maxsize")?.saturating_mul(1 << 20),
         };
         Ok(Rotation {
-            max_bytes: mib.saturating_mul(1 << 20),
-            max_age: DAY.saturating_mul(u32::try_from(number("maxage")?).unwrap_or(u32::MAX)),
+            max_bytes: if max_bytes == 0 { DEFAULT_MAX_MIB << 20 } else { max_bytes },
+            max_age: match text("maxage").and_then(parse_unsigned_duration) {
+                Some(age) => age,
+                None => DAY.saturating_mul(u32::try_from(number("maxage")?).unwrap_or(u32::MAX)),
+            },
             backups: usize::try_from(number("maxbackups")?).unwrap_or(usize::MAX),
             local_time: flag("localtime")?,
             compress: flag("compress")?,

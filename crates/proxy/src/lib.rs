@@ -45,6 +45,11 @@ pub fn main(args: Vec<OsString>) -> i32 {
     cetera_args::main(&ROOT, args)
 }
 
+/// Returns the root of the command tree.
+pub fn root() -> &'static Command {
+    &ROOT
+}
+
 /// Runs a proxy until it fails or a signal terminates it.
 fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
     let args: Vec<String> = std::env::args_os().map(|arg| redact_value(&arg.to_string_lossy())).collect();

@@ -66,6 +66,11 @@ pub fn main(args: Vec<OsString>) -> i32 {
     cetera_args::main(if salvages { &ROOT_WITH_SALVAGE } else { &ROOT }, args)
 }
 
+/// Returns the root of the command tree.
+pub fn root() -> &'static Command {
+    &ROOT_WITH_SALVAGE
+}
+
 fn file_of(invocation: &Invocation) -> &Path {
     use std::os::unix::ffi::OsStrExt;
     Path::new(std::ffi::OsStr::from_bytes(&invocation.args[0]))

@@ -50,7 +50,7 @@ pub const COMMAND: Command = Command {
             "initial-memory-map-size",
             "10737418240",
             "Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0",
-        ),
+        ).bytes(),
         Flag::uint("bump-revision", "0", "How much to increase the latest revision after restore"),
         Flag::bool(
             "mark-compacted",

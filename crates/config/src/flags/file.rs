@@ -189,11 +189,7 @@ fn read(path: &str) -> Result<Vec<u8>, String> {
 /// Converts a value to its command-line form.
 fn text_of(key: &str, kind: Kind, value: &Node) -> Result<String, String> {
     let converted = match kind {
-        Kind::Bool => value.boolean().map(|on| on.to_string()).or_else(|| {
-            // etcd rejects these words in quotes or in mixed case, but their meaning is clear.
-            let word = Node::Plain(value.text()?.to_ascii_lowercase());
-            word.boolean().map(|on| on.to_string())
-        }),
+        Kind::Bool => value.boolean().map(|on| on.to_string()),
         Kind::Choice(["on", "off", ..]) => value.boolean().map(|on| if on { "on" } else { "off" }.to_owned()),
         Kind::Int | Kind::Uint | Kind::Size => value.number(),
         // As in Go, a number counts nanoseconds.
@@ -227,6 +223,7 @@ fn text_of(key: &str, kind: Kind, value: &Node) -> Result<String, String> {
 fn mismatch(key: &str, expected: &str, found: &Node) -> String {
     let found = match found {
         Node::Null => "null",
+        Node::Plain(text) if text.contains(":\u{a0}") => "a non-breaking space after a colon",
         _ if found.boolean().is_some() => "a boolean",
         _ if found.number().is_some() => "a number",
         Node::Plain(_) | Node::String(_) => "a string",

@@ -38,10 +38,8 @@ const STAGES: [(&str, &str); 2] = [("AllAlpha", "ALPHA"), ("AllBeta", "BETA")];
 fn pairs(text: &str) -> impl Iterator<Item = Result<(&str, bool), String>> {
     text.split(',').map(str::trim).filter(|pair| !pair.is_empty()).map(|pair| {
         let (name, value) = pair.split_once('=').ok_or_else(|| format!("missing bool value for {pair}"))?;
-        let value = match super::syntax::canonical(super::Kind::Bool, value.trim()) {
-            Ok(value) => value == "true",
-            Err(_) => return Err(format!("invalid value of {}={}, err: not a boolean", name.trim(), value.trim())),
-        };
+        let invalid = |_| format!("invalid value of {}={}, err: not a boolean", name.trim(), value.trim());
+        let value = cetera_formats::parse_bool(value.trim()).map_err(invalid)?;
         Ok((name.trim(), value))
     })
 }

@@ -21,7 +21,7 @@ flag's name unless the entry gives another; dots separate nested keys. `cetera c
 server would use.
 
 - Write a boolean as `--pre-vote` or `--pre-vote=false`. Its value needs the equals sign.
-- A duration has a unit, as in `500ms`, `5s` or `1h30m`.
+- Write a duration as `500ms`, `1h30m` or `7d`, and a size as `8GiB` or `2GB`. See [Values](configuration.md#values).
 - The server also accepts [flags that etcd has removed](../contract/flags.md), such as `--experimental-*`.
 
 The flags of the [command-line tools](command-line.md) and [proxies](../operations/proxy.md) are in their `--help`.
@@ -83,7 +83,7 @@ fn entry(flag: &Flag) -> String {
     if let Some((_, guide)) = GUIDES.iter().find(|(start, _)| name.starts_with(start)) {
         let _ = write!(text, " See {guide}.");
     }
-    let _ = write!(text, "\n\n- Value: {}", values(flag.kind));
+    let _ = write!(text, "\n\n- Value: {}", flag.unit.map_or_else(|| values(flag.kind), |it| it.syntax().into()));
     if !default.is_empty() {
         let _ = write!(text, "; the default is `{default}`");
     }
@@ -105,8 +105,7 @@ fn values(kind: Kind) -> String {
         Kind::Bool => "`true` or `false`",
         Kind::Int => "an integer",
         Kind::Uint => "a non-negative integer",
-        Kind::Duration => "a duration",
-        Kind::Period => "a duration, which may use `d` for days",
+        Kind::Duration | Kind::Period => "a duration",
         Kind::Size => "a size, or `auto`",
         Kind::Urls => "comma-separated URLs",
         Kind::List => "a comma-separated list",

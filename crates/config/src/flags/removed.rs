@@ -84,7 +84,10 @@ impl RemovedFlag {
 
     /// Applies `text` to the replacement and returns its name. Returns `None` if the flag can safely be ignored.
     pub(super) fn apply(&self, values: &mut Values, text: &str, origin: Origin) -> Result<Option<String>, String> {
-        let text = syntax::canonical(self.kind(), text)?;
+        let text = match self.replacement {
+            Replacement::Flag(new) => table::find(new).canonical(text)?,
+            _ => syntax::canonical(self.kind(), text)?,
+        };
         // etcd 3.7 ignores a removed variable or key, so it must neither override its replacement nor prevent startup.
         let is_weak = origin != Origin::CommandLine;
         match &self.replacement {

@@ -1,22 +1,30 @@
 //! Defines every flag of etcd 3.7 and of Cetera. Parsing, `--help-all` and the flag reference use this table.
 
+use cetera_formats::Unit;
+
 use super::{Effect, Flag, Kind};
 use Kind::{Bool, Choice, Duration, Int, Level, List, Period, Size, Text, Uint, Urls};
 
 const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, effect: Effect::Active, help }
+    Flag { name, kind, default, effect: Effect::Active, help, unit: None }
 }
 
 const fn unused(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, effect: Effect::Unused, help }
+    Flag { name, kind, default, effect: Effect::Unused, help, unit: None }
 }
 
 const fn no_effect(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, effect: Effect::NoEffect, help }
+    Flag { name, kind, default, effect: Effect::NoEffect, help, unit: None }
 }
 
 const fn legacy(name: &'static str) -> Flag {
-    Flag { name, kind: Text, default: "", effect: Effect::Ignored, help: "" }
+    Flag { name, kind: Text, default: "", effect: Effect::Ignored, help: "", unit: None }
+}
+
+impl Flag {
+    const fn counts(self, unit: Unit) -> Flag {
+        Flag { unit: Some(unit), ..self }
+    }
 }
 
 /// A group of flags in `--help-all`.
@@ -37,8 +45,10 @@ pub const SECTIONS: &[Section] = &[
             flag("data-dir", Text, "", "Path to the data directory. Defaults to ${name}.etcd."),
             flag("wal-dir", Text, "", "Separate directory for the write-ahead log."),
             unused("snapshot-count", Uint, "10000", "Ignored: checkpoints depend on log size, not entry count."),
-            flag("heartbeat-interval", Uint, "100", "Interval between leader heartbeats, in milliseconds."),
-            flag("election-timeout", Uint, "1000", "Milliseconds without a leader before an election starts."),
+            flag("heartbeat-interval", Uint, "100", "Interval between leader heartbeats, in milliseconds.")
+                .counts(Unit::Milliseconds),
+            flag("election-timeout", Uint, "1000", "Milliseconds without a leader before an election starts.")
+                .counts(Unit::Milliseconds),
             flag("initial-election-tick-advance", Bool, "true", "Shorten the first election timeout."),
             flag("listen-peer-urls", Urls, "http://localhost:2380", "URLs to listen on for peer traffic."),
             flag(
@@ -61,12 +71,14 @@ pub const SECTIONS: &[Section] = &[
                 Int,
                 "0",
                 "Logical size in bytes above which writes are rejected. 0 means 2 GiB; negative means no limit.",
-            ),
+            )
+            .counts(Unit::Bytes),
             unused("backend-bbolt-freelist-type", Text, "map", "Ignored: Cetera does not use bbolt."),
             unused("backend-batch-interval", Duration, "0s", "Ignored: Cetera does not use bbolt."),
             unused("backend-batch-limit", Int, "0", "Ignored: Cetera does not use bbolt."),
             flag("max-txn-ops", Uint, "128", "Maximum number of operations in a transaction."),
-            flag("max-request-bytes", Uint, "1572864", "Maximum size of a write request, in bytes."),
+            flag("max-request-bytes", Uint, "1572864", "Maximum size of a write request, in bytes.")
+                .counts(Unit::Bytes),
             flag("max-concurrent-streams", Uint, "4294967295", "Maximum concurrent RPCs per client connection."),
             flag("grpc-keepalive-min-time", Duration, "5s", "Minimum interval between a client's pings."),
             flag(
@@ -182,7 +194,8 @@ pub const SECTIONS: &[Section] = &[
             flag("peer-cert-allowed-cn", List, "", "Common names allowed in peer certificates."),
             flag("peer-cert-allowed-hostname", List, "", "Hostnames allowed in peer certificates."),
             flag("peer-auto-tls", Bool, "false", "Generate a self-signed certificate for the peer port."),
-            flag("self-signed-cert-validity", Uint, "1", "Lifetime of generated certificates, in years."),
+            flag("self-signed-cert-validity", Uint, "1", "Lifetime of generated certificates, in years.")
+                .counts(Unit::Years),
             flag("peer-crl-file", Text, "", "Revocation list (CRL) file for peer certificates."),
             flag(
                 "peer-skip-client-san-verification",
@@ -207,7 +220,8 @@ pub const SECTIONS: &[Section] = &[
                 "Token type: 'simple' or 'jwt,sign-method=...,priv-key=...,pub-key=...,ttl=...'.",
             ),
             flag("bcrypt-cost", Uint, "10", "Password hashing cost, 4 to 31. Each step doubles the time."),
-            flag("auth-token-ttl", Uint, "300", "Seconds after its last use that a simple token expires."),
+            flag("auth-token-ttl", Uint, "300", "Seconds after its last use that a simple token expires.")
+                .counts(Unit::Seconds),
         ],
     },
     Section {
@@ -289,7 +303,8 @@ pub const SECTIONS: &[Section] = &[
                 "100ms",
                 "Log requests slower than this, with a breakdown by phase.",
             ),
-            unused("bootstrap-defrag-threshold-megabytes", Uint, "0", "Ignored: Cetera needs no defragmentation."),
+            unused("bootstrap-defrag-threshold-megabytes", Uint, "0", "Ignored: Cetera needs no defragmentation.")
+                .counts(Unit::Mebibytes),
             flag("max-learners", Int, "1", "Maximum number of learners in the cluster."),
             unused("snapshot-catchup-entries", Uint, "5000", "Ignored: log retention depends on size."),
             no_effect("downgrade-check-time", Duration, "5s", "Interval between downgrade status checks."),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use cetera_formats::{parse_int, parse_uint};
+use cetera_formats::{decode_text, parse_int, parse_uint};
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 
 use super::Note;
@@ -30,10 +30,10 @@ pub(super) enum Node {
     Mapping(BTreeMap<String, Node>),
 }
 
-/// Parses the first document of a file in UTF-8, or in UTF-16 with a byte order mark.
+/// Parses the first document of a file in UTF-8 or UTF-16.
 pub(super) fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Node, String> {
     // YAML 1.1 has three more line breaks than YAML 1.2.
-    let mut text = decode(bytes)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], "\n");
+    let mut text = decode_text(bytes)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], "\n");
     let mut repairs = 0;
     loop {
         let mut loader = Loader { parser: parser(&text), anchors: BTreeMap::new(), copied_bytes: 0, notes: Vec::new() };
@@ -71,6 +71,7 @@ impl Node {
         }
     }
 
+    /// Returns the value of a scalar that has the type boolean in YAML 1.1.
     pub(super) fn boolean(&self) -> Option<bool> {
         let Node::Plain(text) = self else { return None };
         match text.as_str() {
@@ -91,25 +92,6 @@ impl Node {
         // Adding zero turns -0 into 0.
         let float = || text.parse().ok().filter(|float: &f64| float.is_finite()).map(|float| (float + 0.0).to_string());
         integer.ok().map(|integer| integer.to_string()).or_else(float)
-    }
-}
-
-fn decode(bytes: &[u8]) -> Result<String, String> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, odd) = rest.as_chunks();
-        String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>()).ok().filter(|_| odd.is_empty())
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => Some(String::from_utf8(bytes.to_vec()).map_err(|error| {
-            let line = bytes[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
-            format!("line {line} is not valid UTF-8; save the file as UTF-8")
-        })?),
-    };
-    match text.filter(|text| !text.contains('\0')) {
-        Some(text) => Ok(text.trim_start_matches('\u{feff}').to_owned()),
-        None => Err("the encoding is not supported; save the file as UTF-8".to_owned()),
     }
 }
 
@@ -280,7 +262,7 @@ mod tests {
             (format!("{}{}", "[".repeat(99), "]".repeat(99)).as_bytes(), "too deep"),
             (b"a: &a [*a]", "contains itself"),
             (b"a: 1\nb: \xe9", "line 2 is not valid UTF-8"),
-            (b"a\0:\0", "save the file as UTF-8"),
+            (b"a\0\0\0:\0\0\0", "save the file as UTF-8"),
             (b"\xff\xfea\0:", "save the file as UTF-8"),
         ] {
             let error = parse(bytes, &mut Vec::new()).expect_err(reason);

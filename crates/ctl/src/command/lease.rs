@@ -40,7 +40,12 @@ const FIRST_RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn grant(invocation: &Invocation) -> Result<(), Exit> {
     invocation.require_args(1, "lease grant command needs TTL argument")?;
-    let ttl = go::parse_int(&invocation.arg(0), 10).map_err(|e| Exit::bad_args(format!("bad TTL ({e})")))?;
+    let (text, unit) = (invocation.arg(0), go::Unit::Seconds);
+    let ttl = go::parse_int(&text, 10).or_else(|error| match crate::program::is_cetera() {
+        true => unit.count(&text).ok_or_else(|| format!("expected {}", unit.syntax())),
+        false => Err(error),
+    });
+    let ttl = ttl.map_err(|e| Exit::bad_args(format!("bad TTL ({e})")))?;
     let session = Session::open(invocation)?;
     let response = session
         .call(&LeaseGrantRequest { ttl, id: 0 })

@@ -36,7 +36,7 @@ A client's limits apply on each member separately. Setting --bytes ends rollback
             flags: &[
                 PREFIX,
                 CLIENT,
-                Flag::text("bytes", "", "The size of the prefix's live keys and values, such as 500MB or 1GiB"),
+                Flag::text("bytes", "", "The size of the prefix's live keys and values, such as 500MB or 1GiB").bytes(),
                 Flag::text("keys", "", "The number of the prefix's keys"),
                 Flag::text("writes-per-second", "", "The client's writes per second"),
                 Flag::text("reads-per-second", "", "The client's reads per second"),

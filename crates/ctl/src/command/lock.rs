@@ -25,7 +25,7 @@ With a command, lock passes on SIGHUP, SIGINT, SIGQUIT and SIGTERM, releases the
 with the command's status. If the lock is lost, it prints a warning, and with --kill-on-loss it stops the command.",
     group: CONCURRENCY,
     flags: &[
-        Flag::int("ttl", "10", "timeout for session"),
+        Flag::int("ttl", "10", "timeout for session").seconds(),
         job::STDIN,
         Flag::bool("kill-on-loss", "stop the command and exit with code 75 if the lock is lost (Cetera only)"),
         Flag::duration("kill-after", "5s", "time between SIGTERM and SIGKILL for --kill-on-loss (Cetera only)"),

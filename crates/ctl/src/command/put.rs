@@ -37,7 +37,8 @@ will store the content of the file to <key>.
     group: KEY_VALUE,
     flags: &[
         Flag::text("lease", "0", "lease ID (in hexadecimal) to attach to the key"),
-        Flag::text("ttl", "", "delete the key after this many seconds, or a duration such as 5m, using a new lease"),
+        Flag::text("ttl", "", "delete the key after this many seconds, or a duration such as 5m, using a new lease")
+            .seconds(),
         Flag::bool("prev-kv", "return the previous key-value pair before modification"),
         Flag::bool("ignore-value", "updates the key using its current value"),
         Flag::bool("ignore-lease", "updates the key using its current lease"),

@@ -199,7 +199,12 @@ fn report(subject: &str, values: Option<&Values>, notes: &[Note], findings: &mut
                 findings.add(Severity::Note, "flag-renamed", subject, &message, "");
             }
             Note::Ignored(name) => ignored.push(format!("--{name}")),
-            Note::Used(..) | Note::Unrecognized(_) | Note::Version(_) | Note::FromFile(_) | Note::Unquoted(..) => {}
+            Note::Used(..)
+            | Note::Unrecognized(_)
+            | Note::Version(_)
+            | Note::FromFile(_)
+            | Note::Unquoted(..)
+            | Note::Expected(..) => {}
         }
     }
     let Some(values) = values else { return };

@@ -65,12 +65,12 @@ const FLAGS: &[Flag] = &[
         "",
         "prefix to use for registering proxy (must be shared with other grpc-proxy members)",
     ),
-    Flag::int("resolver-ttl", "0", "specify TTL, in seconds, when registering proxy endpoints"),
+    Flag::int("resolver-ttl", "0", "specify TTL, in seconds, when registering proxy endpoints").seconds(),
     Flag::text("namespace", "", "string to prefix to all keys for namespacing requests"),
     Flag::bool("enable-pprof", NO_EFFECT),
     Flag::text("data-dir", "default.proxy", "directory for the --auto-tls certificate"),
-    Flag::int("max-send-bytes", "1572864", "maximum size of a request to a member, in bytes"),
-    Flag::int("max-recv-bytes", "2147483647", "maximum size of a response from a member, in bytes"),
+    Flag::int("max-send-bytes", "1572864", "maximum size of a request to a member, in bytes").bytes(),
+    Flag::int("max-recv-bytes", "2147483647", "maximum size of a response from a member, in bytes").bytes(),
     Flag::duration("grpc-keepalive-min-time", "5s", NO_EFFECT),
     Flag::duration("grpc-keepalive-interval", "2h0m0s", "idle time before the proxy pings a client (0 to disable)"),
     Flag::duration("grpc-keepalive-timeout", "20s", "time to wait for a ping response before closing the connection"),
@@ -84,7 +84,7 @@ const FLAGS: &[Flag] = &[
     Flag::texts("listen-cipher-suites", "", "comma-separated TLS cipher suites for client connections"),
     Flag::bool("auto-tls", "proxy TLS using generated certificates"),
     Flag::text("client-crl-file", "", "proxy client certificate revocation list file"),
-    Flag::uint("self-signed-cert-validity", "1", "validity of the --auto-tls certificate, in years"),
+    Flag::uint("self-signed-cert-validity", "1", "validity of the --auto-tls certificate, in years").years(),
     Flag::text("tls-min-version", "TLS1.2", "minimum TLS version for client connections: TLS1.2, TLS1.3"),
     Flag::text("tls-max-version", "", "maximum TLS version for client connections: TLS1.2, TLS1.3"),
     Flag::bool("experimental-serializable-ordering", NO_EFFECT),
@@ -92,7 +92,8 @@ const FLAGS: &[Flag] = &[
     Flag::bool("experimental-enable-grpc-logging", "log every RPC"),
     Flag::bool("debug", "enable debug logging"),
     Flag::uint("max-concurrent-streams", "4294967295", "maximum concurrent streams per client connection"),
-    Flag::text("memory-limit", "", "memory to stay within, such as 512MiB (0 for none; the cgroup's limit by default)"),
+    Flag::text("memory-limit", "", "memory to stay within, such as 512MiB (0 for none; the cgroup's limit by default)")
+        .bytes(),
 ];
 
 const NO_EFFECT: &str = "accepted for etcd compatibility; has no effect";
@@ -188,7 +189,9 @@ fn options(flags: &Values) -> Result<Options, String> {
 
 fn memory_limit(text: &str) -> Result<Option<usize>, String> {
     match Size::parse(text) {
-        _ if text.is_empty() => Ok(DEFAULT_MEMORY_LIMIT.get().and_then(|find| find())),
+        _ if text.is_empty() || text.eq_ignore_ascii_case("auto") => {
+            Ok(DEFAULT_MEMORY_LIMIT.get().and_then(|find| find()))
+        }
         Some(Size(0)) => Ok(None),
         Some(Size(bytes)) if bytes >= MEMORY_MIN.0 => Ok(Some(bytes)),
         _ => Err(format!("--memory-limit: {text:?} is invalid; set a size of at least {MEMORY_MIN}, or 0 for none")),

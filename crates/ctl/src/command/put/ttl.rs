@@ -5,7 +5,6 @@ use crate::connect::{Session, rpc};
 use crate::exit::Exit;
 use crate::printer::Output;
 use cetera_etcd::Code;
-use cetera_formats::parse_unsigned_duration;
 use cetera_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest, PutResponse,
 };
@@ -21,8 +20,7 @@ pub(super) fn seconds(flags: &Values) -> Result<Option<i64>, Exit> {
         ));
     }
     let text = flags.text("ttl");
-    let duration = || parse_unsigned_duration(text).map(|ttl| ttl.as_secs_f64().ceil() as i64);
-    match text.parse().ok().or_else(duration) {
+    match flags.amount("ttl") {
         Some(seconds @ 1..) => Ok(Some(seconds)),
         _ => Err(Exit::bad_args(format!(
             "--ttl must be a positive number of seconds or a duration such as 5m, not {text:?}"
