@@ -7,6 +7,7 @@ mod losses;
 mod record;
 mod scan;
 mod summary;
+mod utf8;
 
 use super::KEY_VALUE;
 use super::signal::Stop;

@@ -274,7 +274,7 @@ mod tests {
             assert!(error.starts_with("f, line 3: ") && error.contains(cause), "{line}: {error}");
         }
         for (bytes, cause) in
-            [(&b"\xff\xfe{\0"[..], "UTF-16"), (b"\x1f\x8b\x08", "compressed"), (b"{\"\xe9\"", "UTF-8")]
+            [(&b"\xff\xfe\0\0{\0\0\0"[..], "UTF-32"), (b"\x1f\x8b\x08", "compressed"), (b"{\"\xe9\"", "UTF-8")]
         {
             let error = input(bytes).validate().unwrap_err();
             assert!(error.starts_with("f, line 1: ") && error.contains(cause), "{error}");
@@ -289,6 +289,41 @@ mod tests {
         for key in 1..=20 {
             let error = input((lines.clone() + &line(key)).as_bytes()).validate_with(4).unwrap_err();
             assert_eq!(error, format!("f, line 21: duplicate key \"{key}\", which is also on line {}", 21 - key));
+        }
+    }
+
+    #[test]
+    fn utf16_is_read_like_utf8() {
+        // The characters fall on every position relative to the ends of the buffers.
+        let line = |n: usize| format!("{{\"key\":\"é{n}\",\"value\":\"{}\"}}\r\n", "😀日a".repeat(n % 90));
+        let text: String = (0..300).map(line).collect();
+        let expected = read(input(text.as_bytes())).unwrap();
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let encode = |text: &str| text.encode_utf16().flat_map(order).collect::<Vec<u8>>();
+            for mark in ["\u{feff}", ""] {
+                assert_eq!(read(input(&encode(&format!("{mark}{text}")))).unwrap(), expected);
+            }
+            for (end, cause) in [(vec![b'{'], "truncated"), ([order(0xd800), order(0x20)].concat(), "surrogate")] {
+                let error = read(input(&[encode(&text), end].concat())).unwrap_err();
+                assert!(error.starts_with("f, line 301: ") && error.contains(cause), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_error_for_another_format_names_the_expected_ones() {
+        for text in [
+            r#"[{"key":"a","flags":0,"value":"MQ=="}]"#,
+            r#"{"action":"get","node":{"dir":true}}"#,
+            r#"{"/app/a":"1"}"#,
+            r#"[["a","1"]]"#,
+            "/app/a\n1\n",
+            "key,value\na,1\n",
+            "---\na: 1\n",
+            "[app]\na = 1\n",
+        ] {
+            let error = input(text.as_bytes()).validate().unwrap_err();
+            assert!(error.contains("`etcdctl get -w json`"), "{text}: {error}");
         }
     }
 }

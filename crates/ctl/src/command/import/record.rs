@@ -23,6 +23,8 @@ const RESPONSE_FIELDS: [&str; 4] = ["header", "kvs", "more", "count"];
 const EXPORT_ORDER: [&str; 5] = ["key", "value", "create_revision", "mod_revision", "version"];
 const GET_ORDER: [&str; 4] = ["key", "create_revision", "mod_revision", "version"];
 
+pub(super) const FORMATS: &str = "import expects JSON from `export`, `etcdctl get -w json` or `etcdhelper dump`, or \
+                                  objects such as {\"key\":\"a\",\"value\":\"1\"}";
 pub(super) const ROUNDED_LEASE: &str = "the lease ID appears to have been rounded, as jq 1.6 and JavaScript do; import \
                                         the original dump, or pass --leases drop";
 
@@ -213,7 +215,8 @@ impl Members {
         let mut fields = [const { None }; N];
         for (name, value) in self.0 {
             let Some(at) = names.iter().position(|field| *field == name) else {
-                return Err(format!("unknown field {}; the fields are {}", quoted(name.as_bytes()), names.join(", ")));
+                let (name, names) = (quoted(name.as_bytes()), names.join(", "));
+                return Err(format!("unknown field {name}; the fields are {names}; {FORMATS}"));
             };
             if fields[at].replace(value).is_some() {
                 return Err(format!("field \"{name}\" is repeated"));

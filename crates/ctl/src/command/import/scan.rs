@@ -5,9 +5,10 @@
 //! finds the boundaries of objects, and `serde_json` parses them.
 
 use super::RAISE_LIMIT;
-use super::record::{Members, Place, Record, Response};
+use super::record::{FORMATS, Members, Place, Record, Response};
+use super::utf8::Utf8;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Seek};
+use std::io::{self, BufRead, BufReader};
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// JSON needs at most this many bytes for one byte of data, as in `\u0000`.
@@ -41,7 +42,7 @@ enum Stop {
 }
 
 pub(super) struct Scanner {
-    reader: BufReader<File>,
+    reader: BufReader<Utf8>,
     request_bytes_max: usize,
     object: Vec<u8>,
     /// The line of the next byte, and the number of bytes before it on that line.
@@ -59,7 +60,7 @@ pub(super) struct Scanner {
 impl Scanner {
     pub(super) fn new(file: File, request_bytes_max: usize) -> Scanner {
         Scanner {
-            reader: BufReader::new(file),
+            reader: BufReader::new(Utf8::new(file)),
             request_bytes_max,
             object: Vec::new(),
             position: (1, 0),
@@ -73,14 +74,15 @@ impl Scanner {
 
     pub(super) fn rewind(&mut self) -> io::Result<()> {
         (self.position, self.is_in_array, self.response, self.pairs) = ((1, 0), false, None, 0);
-        self.reader.rewind()
+        self.reader.consume(self.reader.buffer().len());
+        self.reader.get_mut().rewind()
     }
 
     /// Returns the next item, or describes the problem. The description never includes a value, which may be a secret.
     pub(super) fn next(&mut self) -> Result<Option<Item>, String> {
         loop {
             let is_nested = self.is_in_array || self.response.is_some();
-            let ahead = self.reader.fill_buf().map_err(unreadable)?;
+            let ahead = self.reader.fill_buf().inspect_err(|_| self.line = self.position.0).map_err(unreadable)?;
             let Some(&byte) = ahead.first() else {
                 return if is_nested { Err("the file is truncated: an array is not closed".into()) } else { Ok(None) };
             };
@@ -93,7 +95,7 @@ impl Scanner {
                 return Err(problem.into());
             }
             let column = self.position.1 + 1;
-            let expected = |what| Err(format!("invalid JSON at column {column}: expected {what}"));
+            let expected = |what: &str| Err(format!("invalid JSON at column {column}: expected {what}"));
             self.take()?;
             match byte {
                 b']' if is_nested && self.previous != Token::Comma => return self.close_array().map(Some),
@@ -111,7 +113,7 @@ impl Scanner {
                 }
                 // Concatenated files may have a byte order mark between any two values.
                 0xef if !is_nested && self.take()? == Some(0xbb) && self.take()? == Some(0xbf) => self.position.1 = 0,
-                _ => return expected(r#"an object such as {"key":"a","value":"1"}"#),
+                _ => return expected(&format!("an object; {FORMATS}")),
             }
         }
     }
@@ -228,7 +230,7 @@ fn unreadable(error: io::Error) -> String {
 fn other_format(start: &[u8]) -> Option<&'static str> {
     Some(match start {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=127, 0, ..] | [0, 1..=127, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            "the input is UTF-16 or UTF-32; convert it to UTF-8, for example with: iconv -f UTF-16 -t UTF-8"
+            "the input is UTF-32, or mixes UTF-8 and UTF-16; save all of it as UTF-8"
         }
         [0x1f, 0x8b, ..]
         | [0x28, 0xb5, 0x2f, 0xfd, ..]

@@ -27,6 +27,9 @@ impl Sections {
         loop {
             let line = read_line(&mut self.input, self.bytes_left).map_err(|e| Exit::new(INVALID_INPUT, e))?;
             self.bytes_left = self.bytes_left.saturating_sub(line.len() + LINE_OVERHEAD_BYTES);
+            if matches!(line[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) && crate::program::is_cetera() {
+                return Err(Exit::new(INVALID_INPUT, "the transaction is in UTF-16; save it as UTF-8"));
+            }
             let is_end = line.last() != Some(&b'\n');
             let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii();
             if !line.is_empty() {
