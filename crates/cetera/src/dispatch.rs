@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use cetera_args::warn_ignored;
-use cetera_config::flags::{Stop, Values};
+use cetera_config::flags::{Note, Stop, Values};
 
 use crate::commands::{self, Handler, Selection};
 use crate::{completion, dev, usage};
@@ -51,7 +51,10 @@ fn client(args: Vec<OsString>) -> i32 {
 }
 
 fn serve(args: Vec<OsString>) -> i32 {
-    match Values::defaults().parse(&args, &mut Vec::new()) {
+    let mut notes = Vec::new();
+    match Values::defaults().parse(&args, &mut notes) {
+        // The server explains this flag, whose value may look like a stray argument.
+        _ if notes.contains(&Note::Ignored("config")) => {}
         Err(Stop::Failure(error)) => return usage::stray_argument(&error),
         // The server continues the text with its flags.
         Err(Stop::Help | Stop::HelpAll) => drop(cetera_args::print(usage::overview().as_bytes())),

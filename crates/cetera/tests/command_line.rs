@@ -28,9 +28,12 @@ mod offline;
 mod prompt;
 mod reading;
 mod secrets;
+mod settings;
 mod store;
 mod terminal;
+mod top;
 mod usage;
+mod values;
 mod writing;
 
 const CETERA: &str = env!("CARGO_BIN_EXE_cetera");

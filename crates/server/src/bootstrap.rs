@@ -338,6 +338,7 @@ pub(crate) fn own_urls(config: &Config) -> Vec<String> {
 
 /// Bootstraps or joins a cluster according to the flags, after checking with the other members.
 fn first_start(config: &Config) -> Result<FirstStart, String> {
+    found::check_offline(config)?;
     let mut resolve = urls::resolver();
     let map = match &config.discovery {
         Discovery::Flag => urls::read_map(&config.initial_cluster),

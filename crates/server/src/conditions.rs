@@ -13,7 +13,7 @@ use cetera_node::conditions::{Condition, Finding};
 use cetera_tls::Expiry;
 
 pub(crate) use self::files::Files;
-pub(crate) use self::inputs::has_client_tls;
+pub(crate) use self::inputs::{check_outputs, has_client_tls};
 use crate::node_thread::NodeHandle;
 use crate::observed::Observed;
 

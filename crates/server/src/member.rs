@@ -11,6 +11,7 @@ mod local_socket;
 mod parts;
 mod peer_tls;
 mod place;
+pub(crate) mod preflight;
 mod rivals;
 
 use std::sync::{Arc, mpsc};
@@ -32,8 +33,9 @@ pub(crate) use self::host::Host;
 pub(crate) use self::local_socket::LocalSocket;
 use self::place::Place;
 pub(crate) use self::place::{Restart, prepare_directory};
+use self::preflight::Prepared;
 use crate::auto::{self, Application, Lobby};
-use crate::backup::{Backup, Seed, Target};
+use crate::backup::Backup;
 use crate::bootstrap::{self, FastForward, Machine, RootPassword, Running};
 use crate::compaction;
 use crate::conditions::Files;
@@ -117,13 +119,10 @@ impl Member {
         // The flag was meant for the directory of the first start.
         config.force_new_cluster &= restart != Some(Restart::Reopen);
         let files = Files::new(&config, host.opens_logs());
-        let target = Target::open(&config)?;
-        let seed = Seed::read(&config)?;
-        let root_password = RootPassword::read(&config)?;
-        let client_tls = parts::client_tls(&config)?;
+        let Prepared { target, seed, root_password, client_tls, peer_tls } = Prepared::load(&config)?;
         let listeners = parts::bind(&config, client_tls.as_ref())?;
         let (peer_listeners, peer_ports) = parts::bind_peers(&config)?;
-        let (tls, claim) = peer_tls::load(&config.peer_tls)?;
+        let (tls, claim) = peer_tls::install(peer_tls, &config.peer_tls)?;
         let audit = parts::open_audit_log(&config)?;
         let handle = PeersHandle::default();
         // Serve the metrics port even while the member waits for its cluster.

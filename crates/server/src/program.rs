@@ -1,5 +1,6 @@
 //! Runs the server process: reads the configuration, sets up logging and signals, and runs one member until it stops.
 
+mod near_miss;
 mod ownership;
 pub mod show;
 mod start_line;
@@ -34,8 +35,7 @@ const HELP_HINT: &str = "Run `cetera --help` for an overview, or `cetera --help-
 /// terminates with that signal instead, unless it is PID 1 (F-16).
 pub fn main(arguments: Vec<OsString>) -> i32 {
     let mut notes = Vec::new();
-    let config = check_directory_variables().and_then(|()| Config::read(&arguments, environment(), &mut notes));
-    match config.and_then(check_v2_deprecation) {
+    match read_config(&arguments, &mut notes) {
         Ok(config) => {
             let code = run(config, &notes);
             log::flush();
@@ -50,11 +50,21 @@ pub fn console_url(arguments: &[OsString]) -> Option<String> {
     Config::read(arguments, environment(), &mut Vec::new()).ok()?.console_url()
 }
 
-/// Under etcd's name, rejects the stages that etcd rejects. The flag has no effect, so `cetera` accepts any value.
+/// Reads the configuration for the server or for `config show`.
+fn read_config(arguments: &[OsString], notes: &mut Vec<Note>) -> Result<Config, Stop> {
+    check_directory_variables()?;
+    if is_called_etcd() {
+        return Config::read(arguments, environment(), notes).and_then(check_v2_deprecation);
+    }
+    near_miss::check(arguments)?;
+    Config::read(arguments, environment(), notes).map_err(|stop| near_miss::explain(stop, notes))
+}
+
+/// Rejects the stages that etcd rejects. The flag has no effect, so `cetera` accepts any value.
 fn check_v2_deprecation(config: Config) -> Result<Config, Stop> {
     const STAGES: [&str; 4] = ["write-only", "write-only-skip-check", "write-only-drop-data", "gone"];
     let stage = config.flags.text("v2-deprecation");
-    if is_called_etcd() && config.flags.origin("v2-deprecation") == Origin::CommandLine && !STAGES.contains(&stage) {
+    if config.flags.origin("v2-deprecation") == Origin::CommandLine && !STAGES.contains(&stage) {
         return Err(Stop::Usage(format!("invalid value {stage:?} for flag -v2-deprecation: invalid value {stage:?}")));
     }
     Ok(config)

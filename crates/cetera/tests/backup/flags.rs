@@ -7,7 +7,6 @@ use cetera_testbed::Cluster;
 
 use crate::backup::archive::{Archive, FAST, await_archived};
 use crate::programs::Implementation::Cetera;
-use crate::programs::cetera;
 
 const SECRET: &str = "hunter2";
 const AGE_KEY: &str = "AGE-SECRET-KEY-1HUNTER2HUNTER2";
@@ -69,7 +68,8 @@ fn secrets_in_the_url_are_never_printed() {
         assert!(rejection(dir.path(), &["--backup-url", &url], &[]).contains("--backup-url: "));
         assert!(rejection(dir.path(), &[], &[("ETCD_BACKUP_URL", &url)]).contains("--backup-url: "));
         assert!(rejection(dir.path(), &[&from_file], &[]).contains("--backup-url: "));
-        let shown = cetera(&["config", "show", &from_file]).unwrap();
+        let shown = Command::new(Cetera.program()).args(["config", "show", &from_file]).output().unwrap();
+        let shown = String::from_utf8([shown.stdout, shown.stderr].concat()).unwrap();
         assert!(shown.contains("://********") && !shown.contains(SECRET), "{shown}");
     }
     let url = format!("s3://id:{SECRET}@bucket");

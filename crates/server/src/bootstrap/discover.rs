@@ -74,9 +74,6 @@ fn name_targets(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Resu
 
 /// Registers this member with the discovery service and returns the full member list. Errors match etcd's.
 pub(super) fn from_registry(config: &Config, options: &RegistryOptions) -> Result<UrlsMap, String> {
-    if config.join_existing {
-        return Err("discovery URL should not be set when joining existing initial cluster".to_owned());
-    }
     let own: UrlsMap = vec![(config.name.clone(), config.advertise_peer.clone())];
     let id = found::members(&own, &options.token)?[0].id;
     log::info!("Bootstrapping cluster using v3 discovery.", "discovery-endpoints" = options.endpoints);

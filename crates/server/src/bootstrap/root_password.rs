@@ -138,8 +138,8 @@ fn propose(proposer: &Proposer, request: Request) -> Result<(), ProposeError> {
 
 /// Returns the only line of a password file.
 fn parse(bytes: &[u8]) -> Result<String, String> {
-    let text = std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).ok_or("it is not UTF-8 text")?;
-    let mut lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']).filter(|line| !line.trim().is_empty());
+    let text = cetera_formats::decode_text(bytes)?;
+    let mut lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (None, _) => Err("it is empty".to_owned()),
         (_, Some(_)) => Err("it has more than one line".to_owned()),
@@ -160,6 +160,7 @@ mod tests {
         for text in ["a b", "a b\n", "\u{feff}a b\r\n", "\n \na b\r\r"] {
             assert_eq!(parse(text.as_bytes()).as_deref(), Ok("a b"), "{text:?}");
         }
+        assert_eq!(parse(b"\xff\xfea\0\xe9\0\r\0\n\0").as_deref(), Ok("aé"));
         for (bytes, cause) in [
             (&b"\n"[..], "empty"),
             (b"a\nb", "one line"),

@@ -115,12 +115,19 @@ fn of_port(settings: &Settings) -> Vec<Input<'_>> {
     ]
 }
 
+/// Checks that the program could open its [`outputs`].
+pub(crate) fn check_outputs(config: &Config) -> Result<(), String> {
+    outputs(config, true).iter().try_for_each(|Input { files, load }| {
+        load().map_err(|error| format!("{}: cannot write to {}: {error}", files[0].0, files[0].1.display()))
+    })
+}
+
 /// Returns the files that startup creates or appends to. Opening them would create them, so this checks only access.
 pub(super) fn outputs(config: &Config, opens_logs: bool) -> Vec<Input<'_>> {
     let output = |file: Named, creates_directory| {
         Input::new([file.clone()], move || check_output(&file.1, creates_directory).map_err(|error| error.to_string()))
     };
-    let is_file = |it: &&String| opens_logs && !matches!(&***it, "default" | "stderr" | "stdout" | "systemd/journal");
+    let is_file = |it: &&String| opens_logs && cetera_log::is_file(it);
     let logs = config.log_outputs.iter().filter(is_file).map(|path| named("--log-outputs", path));
     let audit = config.audit_log.iter().map(|(path, _)| named("--audit-log", path));
     let mut outputs: Vec<_> = logs.chain(audit).map(|file| output(file, config.log_rotation.is_some())).collect();

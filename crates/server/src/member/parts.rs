@@ -7,15 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cetera_config::Config;
-use cetera_net::tls;
 use cetera_otlp::Exporter;
 use cetera_services::NodeAccess as _;
 use cetera_services::hub::HubOptions;
 use cetera_tls::Tls;
 
-pub(super) use self::listeners::{bind, bind_peers};
+pub(super) use self::listeners::{bind, bind_peers, check_client_urls, check_distinct};
 use crate::bootstrap::Running;
-use crate::conditions::has_client_tls;
 use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::http::Endpoints;
 use crate::http::peer::PeerEndpoints;
@@ -33,10 +31,6 @@ const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
 /// Unsent spans may take this much, which holds about 10,000 writes, or a fraction of the memory limit if that is less.
 const SPAN_BYTES_MAX: usize = 8 << 20;
 const SPAN_MEMORY_DIVISOR: usize = 64;
-
-pub(super) fn client_tls(config: &Config) -> Result<Option<Tls>, String> {
-    has_client_tls(config).then(|| tls::load(config.client_tls.clone())).transpose()
-}
 
 pub(super) fn start_peers(
     config: &Config,

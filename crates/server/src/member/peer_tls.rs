@@ -1,4 +1,4 @@
-//! Loads a member's peer TLS settings, and installs them for the requests that do not use its peer transport.
+//! Installs a member's peer TLS settings for the requests that do not use its peer transport.
 //!
 //! All members in a process share one configuration for those requests. A member without peer TLS never replaces it,
 //! and members with peer TLS can run together only if they accept the same certificates.
@@ -12,8 +12,7 @@ pub(super) type Claim = Arc<()>;
 
 static INSTALLED: Mutex<Option<(Settings, Weak<()>)>> = Mutex::new(None);
 
-pub(super) fn load(settings: &Settings) -> Result<(Tls, Option<Claim>), String> {
-    let tls = cetera_net::tls::load(settings.clone())?;
+pub(super) fn install(tls: Tls, settings: &Settings) -> Result<(Tls, Option<Claim>), String> {
     let is_plain = settings.is_empty() && settings.ca.is_empty();
     let mut installed = INSTALLED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((other, claim)) = &*installed {

@@ -1,11 +1,13 @@
-//! Implements `cetera config show`, which prints the effective configuration and the source of each value.
+//! Implements `cetera config show`, which prints each effective setting with its source, and validates them.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
-use super::{environment, eprint, print, report_stop};
+use super::{eprint, print, read_config, report_stop};
+use crate::kubernetes::Pod;
+use crate::member::preflight;
 use cetera_config::flags::{self, Effect, Origin, Values};
-use cetera_config::{Config, log_note};
+use cetera_config::log_note;
 
 const USAGE: &str = "Usage:
 
@@ -28,11 +30,14 @@ pub fn main(arguments: &[OsString]) -> i32 {
         }
     }
     let mut notes = Vec::new();
-    match Config::read(&arguments[1..], environment(), &mut notes) {
+    match read_config(&arguments[1..], &mut notes) {
         Ok(config) => {
             notes.iter().for_each(log_note);
             print(&table(&config.flags));
-            0
+            let checked = Pod::from_env(&config).and_then(|pod| preflight::dry_run(config, pod.is_some()));
+            let Err(error) = checked else { return 0 };
+            eprint(&format!("Error: the server would not start: {}\n", cetera_formats::message(&error)));
+            1
         }
         Err(stop) => report_stop(&stop, &notes),
     }

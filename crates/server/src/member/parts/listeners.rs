@@ -11,14 +11,39 @@ use crate::front::http1::Serving;
 use crate::front::thread::Bound;
 use crate::peer::PeerListener;
 
-/// Binds the client and metrics listeners. `tls` is set if any URL needs it.
-pub(in crate::member) fn bind(config: &Config, tls: Option<&Tls>) -> Result<Vec<Bound>, String> {
+/// Rejects an address that is meant for gRPC alone and for HTTP alone.
+pub(in crate::member) fn check_client_urls(config: &Config) -> Result<(), String> {
     let is_shared = |url: &&Url| config.listen_client.iter().any(|other| is_same_address(url, other));
     if let Some(url) = config.listen_client_http.iter().filter(|url| url.is_unix() || url.port != 0).find(is_shared) {
         return Err(format!(
             "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}"
         ));
     }
+    Ok(())
+}
+
+/// Finds a TCP address that two listeners would bind.
+pub(in crate::member) fn check_distinct(config: &Config) -> Result<(), String> {
+    let all = [
+        (&config.listen_client, "--listen-client-urls"),
+        (&config.listen_client_http, "--listen-client-http-urls"),
+        (&config.listen_metrics, "--listen-metrics-urls"),
+        (&config.listen_peer, "--listen-peer-urls"),
+    ];
+    let is_exclusive = |url: &&Url| !url.is_unix() && url.port != 0 && !config.flags.bool("socket-reuse-port");
+    for (at, (urls, flag)) in all.iter().enumerate() {
+        for url in urls.iter().filter(is_exclusive) {
+            if let Some((_, other)) = all[..at].iter().find(|(urls, _)| urls.iter().any(|it| is_same_address(url, it)))
+            {
+                return Err(format!("{} is in both {other} and {flag}; give each its own address", url.authority()));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Binds the client and metrics listeners. `tls` is set if any URL needs it.
+pub(in crate::member) fn bind(config: &Config, tls: Option<&Tls>) -> Result<Vec<Bound>, String> {
     let client = if config.listen_client_http.is_empty() { Serving::All } else { Serving::Grpc };
     let all: [(&[Url], Serving, &str); 3] = [
         (&config.listen_client, client, "--listen-client-urls"),
