@@ -17,7 +17,8 @@ pub trait Store: Send + Sync {
     /// including it. A missing directory is empty.
     fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError>;
 
-    /// Like `list`, and calls `on_page` after each response that leaves the listing incomplete.
+    /// Like `list`, and calls `on_page` after each response that leaves the listing incomplete. After such a
+    /// response, the store retries a failed request if it can, so that the earlier pages are not lost.
     fn list_paged(&self, dir: &str, after: Option<&str>, _on_page: &dyn Fn()) -> Result<Vec<Object>, StoreError> {
         self.list(dir, after)
     }

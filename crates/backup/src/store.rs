@@ -41,8 +41,9 @@ pub fn open(location: &Location, access: Access) -> Result<Arc<dyn Store>, Strin
 
 /// The operations in which a directory and S3 differ. Every path has passed [`validate`].
 trait Backend: Send + Sync {
-    /// Returns the objects in any order, or fails if it cannot tell that it found them all.
-    fn list(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, Failure>;
+    /// Returns the objects in any order, or fails if it cannot tell that it found them all. `on_page` is that of
+    /// [`Store::list_paged`].
+    fn list(&self, dir: &str, after: Option<&str>, on_page: Option<&dyn Fn()>) -> Result<Vec<Object>, Failure>;
     fn read(&self, path: &str) -> Result<Box<dyn Download>, Failure>;
     fn write(&self, path: &str, data: Bytes, mode: Mode) -> Result<(), Failure>;
     /// Returns the size of every part of an upload but the last.
@@ -109,6 +110,21 @@ impl Client {
         cancelled.map_err(|failure| failure.of("cancel an upload of", path))
     }
 
+    fn list_sorted(
+        &self,
+        dir: &str,
+        after: Option<&str>,
+        on_page: Option<&dyn Fn()>,
+    ) -> Result<Vec<Object>, StoreError> {
+        let valid = if dir.is_empty() { Ok(()) } else { validate(dir) };
+        let listed = valid.and_then(|()| self.patience.retry(|| self.backend.list(dir, after, on_page)));
+        let mut objects = listed.map_err(|failure| failure.of("list", dir))?;
+        objects.retain(|object| Some(&*object.path) > after);
+        objects.sort_unstable_by(|a, b| a.path.cmp(&b.path));
+        objects.dedup_by(|a, b| a.path == b.path);
+        Ok(objects)
+    }
+
     fn changing(&self, path: &str) -> Result<&Arc<dyn Backend>, Failure> {
         match self.access {
             Access::Read => Err(Failure::new(StoreErrorKind::Denied, "the archive is open for reading only")),
@@ -119,17 +135,11 @@ impl Client {
 
 impl Store for Client {
     fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
-        self.list_paged(dir, after, &|| {})
+        self.list_sorted(dir, after, None)
     }
 
     fn list_paged(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, StoreError> {
-        let valid = if dir.is_empty() { Ok(()) } else { validate(dir) };
-        let listed = valid.and_then(|()| self.patience.retry(|| self.backend.list(dir, after, on_page)));
-        let mut objects = listed.map_err(|failure| failure.of("list", dir))?;
-        objects.retain(|object| Some(&*object.path) > after);
-        objects.sort_unstable_by(|a, b| a.path.cmp(&b.path));
-        objects.dedup_by(|a, b| a.path == b.path);
-        Ok(objects)
+        self.list_sorted(dir, after, Some(on_page))
     }
 
     fn read(&self, path: &str) -> Result<Box<dyn Read + Send>, StoreError> {

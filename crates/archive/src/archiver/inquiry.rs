@@ -1,10 +1,13 @@
 //! Reads the archive for a starting member, which waits for as long as the reads make progress.
 //!
-//! A failed attempt keeps its responses, so the next one continues where it ended. Only an attempt that gets further
-//! than all earlier ones makes progress, so a store that always rejects one of the requests cannot hold the member up.
+//! A failed attempt keeps its responses, so the next one continues where it ended. Only a chunk or a partial listing
+//! is transferred again. That counts as progress a few times, so a store that always rejects one of the requests cannot
+//! hold the member up.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read};
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -17,6 +20,10 @@ use crate::{Error, Source, Store, layout};
 
 /// The delay after a failed attempt, while the member is still waiting.
 const RETRY_MS: u64 = 200;
+/// How often a transfer may be repeated without any new response, and still count as progress.
+const REPEATS_MAX: u32 = 3;
+/// An attempt makes a few transfers for each timeline of the member's history.
+const TRANSFERS_MAX: usize = 256;
 
 /// A read-only view of the store. Clones share their state.
 #[derive(Clone)]
@@ -32,12 +39,31 @@ struct State {
     /// The responses so far: a few small ones for each timeline. The only error that is kept is "not found".
     listings: BTreeMap<(String, Option<String>), Vec<Object>>,
     records: BTreeMap<String, Result<Bytes, StoreError>>,
-    /// The bytes of chunks and the pages of listings that this attempt has read.
-    streamed: usize,
-    /// The most responses and bytes of any attempt, and when that was reached.
-    furthest: (usize, usize),
+    /// The most responses of any attempt.
+    furthest: usize,
+    /// By the path of the chunk or directory.
+    transfers: BTreeMap<String, Transfer>,
     progress_ms: u64,
     retry_ms: Option<u64>,
+}
+
+/// A response that arrives in parts: the bytes of a chunk, or the pages of a listing.
+#[derive(Default)]
+struct Transfer {
+    /// The most parts of any attempt.
+    furthest: usize,
+    /// How often it has started again since the last new response.
+    repeats: u32,
+}
+
+impl State {
+    fn is_awaited(&self, now_ms: u64) -> bool {
+        now_ms < self.progress_ms + ARCHIVE_MS
+    }
+
+    fn allow_repeats(&mut self) {
+        self.transfers.values_mut().for_each(|transfer| transfer.repeats = 0);
+    }
 }
 
 impl Inquiry {
@@ -49,10 +75,9 @@ impl Inquiry {
     pub(super) fn attempt<T>(&self, read: impl FnOnce(&dyn Store) -> Result<T, Error>) -> Result<T, Error> {
         let result = self.prefetch().and_then(|()| read(self));
         let (now_ms, mut state) = (self.source.elapsed_ms(), lock(&self.state));
-        if result.is_err() && now_ms < state.progress_ms + ARCHIVE_MS {
-            (state.retry_ms, state.streamed) = (Some(now_ms + RETRY_MS), 0);
-        } else {
-            *state = State { furthest: state.furthest, progress_ms: state.progress_ms, ..State::default() };
+        state.retry_ms = (result.is_err() && state.is_awaited(now_ms)).then_some(now_ms + RETRY_MS);
+        if state.retry_ms.is_none() {
+            (state.listings, state.records) = Default::default();
         }
         result
     }
@@ -82,12 +107,32 @@ impl Inquiry {
     fn advance(&self, record: impl FnOnce(&mut State)) {
         let (now_ms, mut state) = (self.source.elapsed_ms(), lock(&self.state));
         record(&mut state);
-        let reached = (state.listings.len() + state.records.len(), state.streamed);
+        let reached = state.listings.len() + state.records.len();
         if reached > state.furthest {
             (state.furthest, state.progress_ms) = (reached, now_ms);
+            state.allow_repeats();
             drop(state);
             self.source.report_progress();
         }
+    }
+
+    /// Does the same for some parts of a transfer.
+    fn receive(&self, path: &str, parts: Range<usize>) {
+        let (now_ms, mut state) = (self.source.elapsed_ms(), lock(&self.state));
+        if parts.is_empty() || state.transfers.len() >= TRANSFERS_MAX && !state.transfers.contains_key(path) {
+            return;
+        }
+        let transfer = state.transfers.entry(path.to_owned()).or_default();
+        transfer.repeats = transfer.repeats.saturating_add(u32::from(parts.start == 0));
+        if parts.end > transfer.furthest {
+            transfer.furthest = parts.end;
+            state.allow_repeats();
+        } else if transfer.repeats > REPEATS_MAX || !state.is_awaited(now_ms) {
+            return;
+        }
+        state.progress_ms = now_ms;
+        drop(state);
+        self.source.report_progress();
     }
 
     fn record(&self, path: &str) -> Result<Bytes, StoreError> {
@@ -113,7 +158,12 @@ impl Store for Inquiry {
         if let Some(known) = lock(&self.state).listings.get(&key) {
             return Ok(known.clone());
         }
-        let listed = self.store.list_paged(dir, after, &|| self.advance(|state| state.streamed += 1))?;
+        let pages = Cell::new(0);
+        let on_page = || {
+            let before = pages.replace(pages.get() + 1);
+            self.receive(dir, before..pages.get());
+        };
+        let listed = self.store.list_paged(dir, after, &on_page)?;
         self.advance(|state| drop(state.listings.insert(key, listed.clone())));
         Ok(listed)
     }
@@ -122,7 +172,12 @@ impl Store for Inquiry {
         if path.ends_with(".json") {
             return Ok(Box::new(Cursor::new(self.record(path)?)));
         }
-        Ok(Box::new(Download(self.store.read(path)?, self.clone())))
+        Ok(Box::new(Download {
+            input: self.store.read(path)?,
+            path: path.to_owned(),
+            received: 0,
+            inquiry: self.clone(),
+        }))
     }
 
     fn put(&self, path: &str, _: Bytes) -> Result<(), StoreError> {
@@ -148,10 +203,18 @@ fn read_only(path: &str) -> StoreError {
 }
 
 /// A chunk, which can take longer to arrive than the member waits for one response.
-struct Download(Box<dyn Read + Send>, Inquiry);
+struct Download {
+    input: Box<dyn Read + Send>,
+    path: String,
+    received: usize,
+    inquiry: Inquiry,
+}
 
 impl Read for Download {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer).inspect(|count| self.1.advance(|state| state.streamed += count))
+        let count = self.input.read(buffer)?;
+        self.inquiry.receive(&self.path, self.received..self.received + count);
+        self.received += count;
+        Ok(count)
     }
 }

@@ -46,11 +46,11 @@ impl Directory {
 }
 
 impl Backend for Directory {
-    fn list(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, Failure> {
+    fn list(&self, dir: &str, after: Option<&str>, on_page: Option<&dyn Fn()>) -> Result<Vec<Object>, Failure> {
         let (mut listing, slice) = (Listing::new(self.root.clone(), dir, after), self.timeout / 8);
         while !listing.is_complete() {
             listing = self.run(dir, self.timeout, move |_, _| listing.advance(slice).map(|()| listing))?;
-            if !listing.is_complete() {
+            if let Some(on_page) = on_page.filter(|_| !listing.is_complete()) {
                 on_page();
             }
         }

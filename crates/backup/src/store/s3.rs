@@ -15,7 +15,7 @@ mod transport;
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cetera_archive::store::{Object, StoreErrorKind};
@@ -29,6 +29,7 @@ use crate::location;
 
 /// Ends a listing that never does. A store may return an empty page for every 1,000 delete markers.
 const PAGES_MAX: usize = 100_000;
+const PAGE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(super) struct S3(Arc<Bucket>);
 
@@ -45,13 +46,21 @@ impl S3 {
 }
 
 impl Backend for S3 {
-    fn list(&self, dir: &str, after: Option<&str>, on_page: &dyn Fn()) -> Result<Vec<Object>, Failure> {
+    fn list(&self, dir: &str, after: Option<&str>, on_page: Option<&dyn Fn()>) -> Result<Vec<Object>, Failure> {
         let prefix = self.0.key(&if dir.is_empty() { String::new() } else { format!("{dir}/") });
         let (first, root) = (bucket::listing(&prefix), self.0.key(""));
         let mut request = after.iter().fold(first.clone(), |it, after| it.query("start-after", &self.0.key(after)));
         let (mut objects, mut tokens) = (Vec::new(), HashSet::new());
+        let mut retry_until = Instant::now();
         loop {
-            let page = self.0.page(request)?;
+            let page = match self.0.page(request.clone()) {
+                // A rejected token does not become valid again.
+                Err(failure) if Instant::now() < retry_until && failure.refusal != Some(Refusal::Other) => {
+                    std::thread::sleep(PAGE_RETRY_DELAY);
+                    continue;
+                }
+                page => page?,
+            };
             for entry in page.contents {
                 let path = entry.key.strip_prefix(&root).filter(|_| entry.key.starts_with(&prefix));
                 let path = path.ok_or_else(|| page::incomplete("it contains a key outside the prefix"))?.to_owned();
@@ -67,7 +76,10 @@ impl Backend for S3 {
             if !tokens.insert(token) || tokens.len() == PAGES_MAX {
                 return Err(page::incomplete("its pages do not end"));
             }
-            on_page();
+            if let Some(on_page) = on_page {
+                on_page();
+                retry_until = Instant::now() + self.0.timeout;
+            }
         }
     }
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::World;
 use crate::archiver::Options;
+use crate::archiver::inquiry::Inquiry;
 use crate::store::{Faults, StoreErrorKind};
-use crate::{Store as _, layout};
+use crate::{Error, Store as _, layout};
 
 fn restart(world: &World, faults: Faults) -> Arc<World> {
     let world = World::with(world.cluster.clone(), world.store.fork(), Options::default());
@@ -87,4 +88,25 @@ fn restored_members_learn_the_term_before_their_first_election() {
         assert_eq!((evidence.previous_term, evidence.is_term_only), (2, is_term_only));
         world.store.set_faults(Faults::default());
     }
+}
+
+#[test]
+fn a_transfer_that_starts_again_is_progress_a_few_times() {
+    let world = World::running(Options::default());
+    let inquiry = Inquiry::new(world.members[0].0.clone(), world.hooked.clone());
+    world.store.put("chunk", "data".into()).unwrap();
+    let is_progress = |bytes: usize| {
+        let before = world.member(1).lock().progress;
+        let failed = inquiry.attempt(|store| -> Result<(), Error> {
+            store.read("chunk")?.read_exact(&mut vec![0; bytes]).unwrap();
+            Err(Error::other("the connection broke"))
+        });
+        assert!(failed.is_err());
+        world.cluster.advance(2_000);
+        world.member(1).lock().progress > before
+    };
+    assert_eq!([2, 1, 2, 1, 2, 3, 1].map(is_progress), [true, true, true, true, false, true, true]);
+    // A member that has stopped waiting does not start again for old data.
+    world.cluster.advance(5_000);
+    assert!(!is_progress(3));
 }

@@ -1,6 +1,7 @@
 //! Tests the ways in which S3 providers and bucket settings differ, against a double.
 
 use std::io::Write;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use StoreErrorKind::{Denied, Exists, Unavailable};
 use cetera_testbed::s3::{ACCESS_DENIED, Behavior, Conditions, GCS_RETENTION, NOT_IMPLEMENTED, R2_LOCK, S3Double};
@@ -125,6 +126,21 @@ fn each_page_of_a_listing_has_its_own_timeout() {
     let listed = store.list_paged("a", None, &|| pages.set(pages.get() + 1)).unwrap();
     assert_eq!((listed.len(), &*listed[0].path), (1, "a/1"));
     assert!(pages.get() >= 25, "{pages:?}");
+}
+
+#[test]
+fn a_paged_listing_repeats_only_the_page_that_failed() {
+    let calls = AtomicUsize::new(0);
+    let server = mock::Mock::start(move |_| match calls.fetch_add(1, Ordering::Relaxed) {
+        0 => {
+            mock::response(200, "<ListBucketResult><NextContinuationToken>2</NextContinuationToken></ListBucketResult>")
+        }
+        1..5 => mock::response(503, ""),
+        _ => mock::response(200, "<ListBucketResult></ListBucketResult>"),
+    });
+    open(&format!("s3://bucket/a?endpoint={}", server.url)).list_paged("a", None, &|| {}).unwrap();
+    let continues: Vec<_> = server.requests().iter().map(|head| head.contains("continuation-token=2")).collect();
+    assert_eq!(continues, [false, true, true, true, true, true]);
 }
 
 #[test]
