@@ -1,8 +1,13 @@
 //! Tests that etcd members stay out of clusters whose history may differ from theirs.
 
+use std::process::Command;
+
 use cetera_testbed::Cluster;
+use cetera_testbed::shell::succeed;
 use cetera_testbed::wait::until;
 
+use crate::ctl::Ctl as _;
+use crate::programs::CETERA;
 use crate::programs::Implementation::{Cetera, Etcd};
 
 const FLAGS: [&str; 1] = ["--strict-reconfig-check=false"];
@@ -51,4 +56,20 @@ fn a_wiped_majority_does_not_follow_a_returning_etcd_member() {
         assert!(line.contains("empty data directory"), "{line}");
         until("the conflict is reported", || member.log().contains("different cluster history"));
     }
+}
+
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn the_status_through_etcd_does_not_describe_a_restored_member_as_the_cluster() {
+    let mut cluster = Cluster::start(Etcd, 3, &FLAGS);
+    let snapshot = cluster.dir.path().join("snapshot.db");
+    cluster[0].ok(&["snapshot", "save", &snapshot.to_string_lossy()]);
+    cluster[2].wipe();
+    succeed(Cetera.restore(&snapshot).arg("--data-dir").arg(cluster[2].data_dir()));
+    cluster[2].start_as(Cetera).await_ready();
+    let endpoints = format!("--endpoints={}", cluster[0].address());
+    until("the member to be named as foreign", || {
+        let output = Command::new(CETERA).args(["status", &endpoints]).output().expect("the binary runs");
+        String::from_utf8_lossy(&output.stderr).contains("runs a different cluster")
+    });
 }

@@ -33,6 +33,7 @@ Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint rep
 
 const RETRY: Duration = Duration::from_millis(500);
 const NO_PREFIX: &str = "To see the responsible prefix, run this command as root against a client port.";
+const OTHER_CLUSTER: &str = "it is in the member list, but runs a different cluster; run `cetera status` against it";
 
 /// The reason that an endpoint gave no status.
 #[derive(Debug)]
@@ -104,15 +105,15 @@ fn add(status: &mut Value, condition: Condition, text: String) {
 
 async fn find(session: &Session) -> Result<Value, String> {
     let mut errors = Vec::new();
-    let (mut status, lacks_page) = ask(session, &session.endpoints, &mut errors).await;
+    let (mut status, lacks_page) = ask(session, &session.endpoints, None, &mut errors).await;
     // During a migration, an etcd member can still name the Cetera members.
     if status.is_none()
         && lacks_page
         && let Ok(list) = rpc::quietly(rpc::call(&session.client, &MemberListRequest { linearizable: false })).await
     {
         let urls = list.members.into_iter().flat_map(|member| member.client_urls);
-        status =
-            ask(session, &urls.filter(|url| !session.endpoints.contains(url)).collect::<Vec<_>>(), &mut errors).await.0;
+        let urls: Vec<_> = urls.filter(|url| !session.endpoints.contains(url)).collect();
+        status = ask(session, &urls, list.header.map(|header| header.cluster_id), &mut errors).await.0;
     }
     let hint = match lacks_page {
         true => "gRPC proxies, etcd and older releases have no such report, so name a member or use `endpoint health`",
@@ -121,8 +122,14 @@ async fn find(session: &Session) -> Result<Value, String> {
     status.ok_or_else(|| format!("no endpoint reported the cluster's status; {hint}\n  {}", errors.join("\n  ")))
 }
 
-/// Asks all endpoints at once, and combines their answers. Also returns whether any has no status page.
-async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) -> (Option<Value>, bool) {
+/// Asks all endpoints at once, and combines their answers. Also returns whether any has no status page. With
+/// `expected_id`, the status of another cluster counts as a failure.
+async fn ask(
+    session: &Session,
+    endpoints: &[String],
+    expected_id: Option<u64>,
+    errors: &mut Vec<String>,
+) -> (Option<Value>, bool) {
     let get = async |endpoint: &String| {
         let tls = session.config.effective_tls();
         let page = http::get(endpoint, Some(&tls), "/cetera/status");
@@ -137,6 +144,9 @@ async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) 
             });
         }
         let status = serde_json::from_slice::<Value>(&page.map_err(|error| error.to_string())?).unwrap_or_default();
+        if cluster_id_of(&status).zip(expected_id).is_some_and(|(id, expected)| id != format!("{expected:x}")) {
+            return Err(OTHER_CLUSTER.to_owned().into());
+        }
         if status["summary"].is_string() { Ok(status) } else { Err("the response is not a status".to_owned().into()) }
     };
     let responses: Vec<_> = endpoints.iter().zip(join_all(endpoints.iter().map(get)).await).collect();
@@ -144,6 +154,10 @@ async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) 
         responses.iter().filter_map(|(endpoint, it)| Some(format!("{endpoint}: {}", it.as_ref().err()?.message))),
     );
     (combine(&responses), responses.iter().any(|(_, it)| it.as_ref().is_err_and(|failure| failure.lacks_page)))
+}
+
+fn cluster_id_of(status: &Value) -> Option<&str> {
+    status["cluster"].as_str()?.split('-').next()
 }
 
 /// Returns the cluster ID of an endpoint without a status page, such as an etcd member. Fails if it serves no cluster.
@@ -179,7 +193,7 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
     })?;
     let is_other =
         |it: &Value| it["cluster"].is_string() && chosen["cluster"].is_string() && it["cluster"] != chosen["cluster"];
-    let cluster_id = chosen["cluster"].as_str().and_then(|cluster| cluster.split('-').next());
+    let cluster_id = cluster_id_of(chosen);
     let objections = responses.iter().filter_map(|(endpoint, response)| match response {
         Ok(other) if is_other(other) => Some(format!(
             "{endpoint} and {first} belong to different clusters or histories. Correct --endpoints, or follow the \
