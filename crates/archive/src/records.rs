@@ -187,6 +187,9 @@ pub struct Head {
     /// Whether that is final, because another cluster owns the archive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub guest: bool,
+    /// Whether this cluster started empty, and found the archive with that cluster's data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unrestored: bool,
 }
 
 /// States that a timeline has taken over the archive from all earlier ones. See [`crate::succession`].

@@ -46,9 +46,12 @@ scenarios! {
     backup::a_leader_lacks_flags: FlagsDiffer, BackupStopped, CompactionStopped;
     #[cfg(feature = "backup")]
     backup::the_volume_is_mounted_late: BackupMissing;
+    #[cfg(feature = "backup")]
+    backup::a_wiped_member_starts_before_the_volume: BackupUnrestored;
     data::a_sole_member_loses_data: DirectoryLost, Corrupt, CorruptAlarm, UnknownAlarm;
     data::one_member_has_other_data: Isolated, HistoryConflict;
     data::one_member_is_restored_with_default_flags: ClusterConflict;
+    data::every_member_is_restored_with_default_flags: ClusterConflict;
     data::a_member_is_fenced_during_a_migration: Migrating, FencedMigrating;
     disks::the_only_disk_fails: DiskSlow, DiskHung, NoQuorum, LogFull, LogFailed;
     disks::one_or_all_disks_fail: DiskFullAlone, DiskFull, DiskStalled, DiskHung, NoQuorum;

@@ -30,7 +30,7 @@ mod tests;
 mod warnings;
 
 pub use self::admission::{JoinReply, Outcome, Policy};
-pub use self::applicant::{Applicant, Joined, Plan, Step};
+pub use self::applicant::{Applicant, Joined, Plan, Step, check_list};
 pub use self::compression::CompressionReport;
 pub use self::learners::is_replica;
 pub use self::protection::are_secure;

@@ -106,6 +106,11 @@ impl History {
         self.has_known_origin() && self.origin != EMPTY_ORIGIN
     }
 
+    /// Returns whether the cluster was bootstrapped without data, and has not been forced since.
+    pub fn has_started_empty(self) -> bool {
+        self.origin == EMPTY_ORIGIN && self.branch == 0 && !self.is_from_etcd()
+    }
+
     fn has_known_origin(self) -> bool {
         self.origin != 0 && self.origin != REPLAYED_ORIGIN
     }

@@ -6,6 +6,7 @@
 //!
 //! The threads exit with the node, but are never joined, because they may be waiting for the store.
 
+mod mounts;
 mod restore;
 mod seed;
 mod source;
@@ -24,7 +25,7 @@ use cetera_config::Config;
 use cetera_config::{flags, urls};
 use cetera_log as log;
 use cetera_net::clock;
-use cetera_node::auto::is_replica;
+use cetera_node::auto::{check_list, is_replica};
 use cetera_rng::Rng;
 use cetera_state::member::Member;
 use cetera_storage::vfs::{Vfs, read_file, replace_file};
@@ -219,7 +220,7 @@ impl Backup {
     fn obstacle_to_auto_restore(&self) -> Option<&'static str> {
         let AutoRestore { can_decrypt, listed, .. } = self.auto_restore.as_deref()?;
         match can_decrypt {
-            true => restore::check_list(&self.node.published().members, listed).is_err().then_some(OUTDATED_LIST),
+            true => check_list(&self.node.published().members, listed).is_err().then_some(OUTDATED_LIST),
             false => Some(NO_PRIVATE_KEY),
         }
     }

@@ -42,7 +42,7 @@ pub(crate) fn set_of_pod(conditions: Vec<Condition>) {
 ///
 /// The peer and frontend threads call this, so it reads only cached results.
 pub(crate) fn observe(node: &NodeHandle, report: &mut Report) {
-    crate::metrics::describe_backup(report);
+    crate::metrics::describe_backup(report, node.published().history.history);
     report.is_terminating = IS_TERMINATING.load(Ordering::Relaxed);
     for condition in OF_POD.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         report.add(Finding::own(*condition));

@@ -31,6 +31,7 @@ use cetera_net::clock;
 use cetera_net::histogram::{self, Histogram, family};
 use cetera_node::auto::Report;
 use cetera_node::event::EventBatch;
+use cetera_node::history::History;
 use cetera_node::published::Published;
 use cetera_node::tally::Tally;
 use cetera_services::status::Error;
@@ -239,12 +240,13 @@ pub(crate) fn backup_flags() -> (bool, bool) {
     (false, false)
 }
 
-/// Adds the state of the backup to a report.
-pub(crate) fn describe_backup(report: &mut Report) {
+/// Adds the state of the backup to a report, which may lack the member's `history`.
+#[cfg_attr(not(feature = "backup"), expect(unused_variables, reason = "only a backup needs the history"))]
+pub(crate) fn describe_backup(report: &mut Report, history: History) {
     let (has_backup, has_auto_restore) = backup_flags();
     (report.has_backup, report.has_auto_restore) = (Some(has_backup), Some(has_auto_restore));
     #[cfg(feature = "backup")]
-    backup::describe(report);
+    backup::describe(report, history);
 }
 
 pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: &MetricsConfig) -> String {

@@ -172,7 +172,10 @@ impl Archiver {
             head.mark.index = u64::MAX;
         }
         let claims = entries.claims();
-        let Succession { contenders, .. } = Succession::of(&claims);
+        let Succession { contenders, guests } = Succession::of(&claims);
+        let is_unrestored = own.is_some_and(|own| guests.contains(&own))
+            && tenure.timeline.cause == Cause::Bootstrap
+            && self.source.published().history.history.has_started_empty();
         let place = contenders.iter().position(|at| Some(*at) == own);
         let mut is_default = false;
         ownership.review_at = now + REVIEW_INTERVAL_MS;
@@ -193,10 +196,13 @@ impl Archiver {
         let mut shared = self.shared();
         let Some(Tenure { head, number, .. }) = shared.tenure_in(tenure.run) else { return Ok(true) };
         head.contested = !is_default && !is_injected(Bug::RestorableAsGuest);
+        head.unrestored = is_unrestored;
         if !std::mem::replace(&mut head.guest, place.is_none()) && place.is_none() {
+            let restore =
+                if is_unrestored { "restore the archive if this cluster should have its data, or " } else { "" };
             let warning = format!(
                 "another cluster owns the backup archive, so this cluster's timeline is restored only with --timeline \
-                 {number}; give this cluster its own --backup-url"
+                 {number}; {restore}give this cluster its own --backup-url"
             );
             shared.warn(warning);
         }

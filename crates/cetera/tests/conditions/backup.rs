@@ -11,6 +11,7 @@ use cetera_testbed::{Cluster, Member};
 
 use super::signals::compare_status;
 use super::{AUTO, Trial, await_agreement, prepare, restore, save};
+use crate::ctl::Ctl as _;
 use crate::programs::CETERA;
 
 const FLAGS: [&str; 2] = [AUTO, "--backup-interval=100ms"];
@@ -79,21 +80,43 @@ pub(super) fn a_leader_lacks_flags(trial: &mut Trial) {
 pub(super) fn the_volume_is_mounted_late(trial: &mut Trial) {
     let cluster = prepare(1, &FLAGS);
     let (member, url, path) = (&cluster[0], url_flag(&cluster), |name| cluster.dir.path().join(name));
-    // Replacing a link has the same effect on the path as a mount.
-    let mount = |name| {
-        fs::create_dir_all(path(name)).and_then(|()| symlink(path(name), path("link"))).expect("create a link");
-        fs::rename(path("link"), path("backup")).expect("replace the link");
-    };
-    mount("volume");
+    mount(&cluster, "volume");
     archive_a_write(member.start_with(&[&url]));
     member.await_log("took and verified a base backup");
     eventually("the record of the URL", || fs::metadata(member.data_dir().join("member/backup-url")));
     member.stop();
-    mount("bare");
+    mount(&cluster, "bare");
     archive_a_write(member.start_with(&[&url]));
     trial.shows(member, &[C::BackupMissing]);
-    mount("volume");
+    mount(&cluster, "volume");
     trial.clears(member, &[C::BackupMissing]);
     archive_a_write(member);
     succeed(Command::new(CETERA).args(["backup", "verify", &format!("file://{}", path("volume").display())]));
+}
+
+pub(super) fn a_wiped_member_starts_before_the_volume(trial: &mut Trial) {
+    let cluster = prepare(1, &FLAGS);
+    let (member, url) = (&cluster[0], url_flag(&cluster));
+    mount(&cluster, "volume");
+    archive_a_write(member.start_with(&[&url]));
+    eventually("the owner's record", || fs::metadata(cluster.dir.path().join("volume/00000001/owner.json")));
+    // A new cluster with the same ID adds a timeline, and one with another ID does not.
+    for token in [None, Some("--initial-cluster-token=other")] {
+        member.wipe();
+        mount(&cluster, if token.is_some() { "bare-1" } else { "bare-2" });
+        member.start_with(&token.into_iter().chain([url.as_str()]).collect::<Vec<_>>());
+        await_agreement(member, "a new archive", |it| it.status["members"][0]["archived_revision"] == 1);
+        mount(&cluster, "volume");
+        trial.shows(member, &[C::BackupUnrestored]);
+    }
+    member.wipe();
+    trial.clears(member.start_with(&[&url, "--backup-auto-restore"]), &[C::BackupUnrestored]);
+    assert_eq!(member.value("key"), "value");
+}
+
+/// Replaces a link, which has the same effect on the archive's path as a mount.
+fn mount(cluster: &Cluster, name: &str) {
+    let [volume, link, backup] = [name, "link", "backup"].map(|name| cluster.dir.path().join(name));
+    fs::create_dir_all(&volume).and_then(|()| symlink(&volume, &link)).expect("create a link");
+    fs::rename(link, backup).expect("replace the link");
 }

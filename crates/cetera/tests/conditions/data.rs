@@ -91,6 +91,20 @@ pub(super) fn one_member_is_restored_with_default_flags(trial: &mut Trial) {
     trial.clears(member, &[C::ClusterConflict]);
 }
 
+pub(super) fn every_member_is_restored_with_default_flags(trial: &mut Trial) {
+    let cluster = start(2, &[]);
+    let snapshot = save(&cluster[0]);
+    cluster.kill_all();
+    for member in cluster.iter() {
+        member.wipe();
+        succeed(Cetera.restore(&snapshot).arg("--data-dir").arg(member.data_dir()));
+        member.start();
+    }
+    cluster.iter().for_each(|member| _ = trial.shows(member, &[C::ClusterConflict]));
+    cluster.iter().for_each(|member| restore(member, &snapshot));
+    trial.clears(&cluster[0], &[C::ClusterConflict]);
+}
+
 pub(super) fn a_member_is_fenced_during_a_migration(trial: &mut Trial) {
     let mut cluster = etcd_cluster(3, &[]);
     cluster[0].restart_as(CETERA);

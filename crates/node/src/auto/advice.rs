@@ -10,6 +10,8 @@ use crate::conditions::{Condition, Finding};
 pub(super) const NO_QUORUM: &str = "It cannot join, because the cluster has data but no quorum.";
 /// An applicant's report while it restores the backup.
 pub(super) const PREPARING: &str = "It is preparing to start the cluster, from the backup if there is one.";
+/// Begins its report afterward.
+pub(super) const READY: &str = "It is ready to start the cluster, and is waiting for";
 
 /// Recommends the newest copy. The reports of empty processes contribute what they have found in the backup.
 pub(super) fn recovery_advice(reports: &[&Report]) -> String {
@@ -18,11 +20,19 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
     if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
         return describe_conflict(holders[0], other);
     }
-    let names = holders.iter().map(|it| it.label()).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
+    let names = names_of(holders.iter());
     let replaces_all = |test: fn(&Report, &Report) -> bool| {
         !holders.is_empty() && reports.iter().any(|voter| holders.iter().all(|holder| test(voter, holder)))
     };
     if replaces_all(is_restoring) {
+        let blocked =
+            names_of(reports.iter().filter(|it| it.phase() == Phase::Empty && !it.is_replica() && !is_on_track(it)));
+        if !blocked.is_empty() {
+            return format!(
+                "The continuous backup has all data of {names}, but its restore is held up on {blocked}. Keep {names} \
+                 running, and run every voter with the same --backup-url and with --backup-auto-restore."
+            );
+        }
         return format!(
             "The voters are restoring the continuous backup, and no reachable member has newer data. Keep {names} \
              running until the restore ends. Then stop {names}, move the data aside and start empty."
@@ -62,12 +72,20 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
     advice
 }
 
+fn names_of<'a>(reports: impl Iterator<Item = &'a &'a Report>) -> String {
+    reports.map(|it| it.label()).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ")
+}
+
+/// Returns whether an applicant is doing its part of a bootstrap, or has done it.
+fn is_on_track(applicant: &Report) -> bool {
+    applicant.problem == PREPARING || applicant.problem.starts_with(READY)
+}
+
 /// Returns whether `voter` is restoring a backup that has all of `holder`'s data.
 fn is_restoring(voter: &Report, holder: &Report) -> bool {
-    let order = voter.backup.as_ref().and_then(|backup| backup.compare(holder));
     voter.phase() == Phase::Empty
         && (voter.problem == PREPARING || voter.origin != 0)
-        && order.is_some_and(Ordering::is_ge)
+        && voter.backup.as_ref().is_some_and(|backup| backup.is_complete_for(holder))
 }
 
 /// Returns whether `voter` awaits the first election after a restore that left the replica `holder` behind.
@@ -112,6 +130,15 @@ fn continue_from(member: &Report, foreign: Option<&BackupEnd>) -> String {
 }
 
 pub(super) fn describe_conflict(one: &Report, other: &Report) -> String {
+    for (old, new) in [(one, other), (other, one)] {
+        if old.leader == 0 && new.restored_from.as_ref().is_some_and(|backup| backup.is_complete_for(old)) {
+            let name = old.label();
+            return format!(
+                "The cluster was restored from a backup that has all data of {name}, which cannot rejoin with its old \
+                 copy. Stop {name}, move its data aside and start it empty."
+            );
+        }
+    }
     let names = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
     Finding::between(Condition::HistoryConflict, &names).text
 }

@@ -1,6 +1,5 @@
 //! Decides what a process without data does: join a cluster, bootstrap one, or wait.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cetera_bugs::{Bug, is_injected};
@@ -10,7 +9,7 @@ use cetera_state::EMPTY_ORIGIN;
 use cetera_state::member::Member;
 
 use super::admission::{JoinReply, OTHER_PROCESS, Outcome, Policy, REPLICA_UNSUPPORTED};
-use super::advice::{NO_QUORUM, PREPARING, recovery_advice};
+use super::advice::{NO_QUORUM, PREPARING, READY, recovery_advice};
 use super::compression::CompressionReport;
 use super::protection::check_founders;
 use super::report::{BackupEnd, Phase, Report, Silence, Survey, label, overlap};
@@ -162,6 +161,17 @@ impl Applicant {
         self.archived = omitted;
     }
 
+    /// Returns whether a survey shows the cluster of a backup to be down: each of its `members` is empty or has no
+    /// leader. At least one must still have its data, because a copy of the cluster may have the same addresses.
+    pub fn has_seen_stopped(&self, survey: &Survey, end: &BackupEnd, members: &[Member]) -> bool {
+        let reports = || members.iter().map(|member| survey.of(&member.peer_urls));
+        let is_witness = |it: &Report| {
+            it.phase() == Phase::Member && it.leader == 0 && end.is_complete_for(it) && it.lists(&self.report.peer_urls)
+        };
+        reports().flatten().any(is_witness)
+            && reports().all(|report| report.is_ok_and(|it| it.phase() == Phase::Empty || is_witness(it)))
+    }
+
     /// Records that a member with these peer URLs dialed this process.
     pub fn called_by(&mut self, urls: &[String], now_ms: u64) {
         if self.listed_urls().any(|url| urls.contains(url)) {
@@ -269,9 +279,9 @@ impl Applicant {
 
     /// Returns whether the listed members can restore the backup without `holder`, and lose none of its data.
     fn is_covered(&self, holder: &Report) -> bool {
-        let order = self.report.backup.as_ref().and_then(|backup| backup.compare(holder));
+        let is_archived = self.report.backup.as_ref().is_some_and(|backup| backup.is_complete_for(holder));
         let is_listed = self.listed_urls().any(|url| holder.peer_urls.contains(url));
-        order.is_some_and(Ordering::is_ge) && holder.leader == 0 && !holder.is_forcing && !is_listed
+        is_archived && holder.leader == 0 && !holder.is_forcing && !is_listed
     }
 
     fn join(&mut self, holders: &[(&String, &Report)], survey: &Survey) -> Result<Step, String> {
@@ -349,7 +359,7 @@ impl Applicant {
             check_founders(&[&peers[..], &[&self.report]].concat())?;
         }
         match peers.iter().find(|peer| peer.origin == 0) {
-            Some(peer) => Err(format!("It is ready to start the cluster, and is waiting for {}.", peer.label())),
+            Some(peer) => Err(format!("{READY} {}.", peer.label())),
             None => Ok(Step::Bootstrap),
         }
     }
@@ -419,6 +429,19 @@ impl Applicant {
             problems.join("; ")
         ))
     }
+}
+
+/// Rejects a list that predates the cluster's growth, because the omitted members could still have a quorum. A list
+/// without any archived member describes a move to other hosts.
+pub fn check_list(archived: &[Member], listed: &[Member]) -> Result<(), String> {
+    let is_listed =
+        |member: &&Member| listed.iter().flat_map(|it| &it.peer_urls).any(|url| member.peer_urls.contains(url));
+    let (named, omitted): (Vec<_>, Vec<_>) = archived.iter().filter(|member| !member.is_learner).partition(is_listed);
+    if named.is_empty() || omitted.len() <= named.len() {
+        return Ok(());
+    }
+    let names: Vec<&str> = omitted.iter().map(|member| &*member.name).collect();
+    Err(format!("--initial-cluster omits {}, which may still have a quorum; list every member", names.join(", ")))
 }
 
 const LOOKING: &str = "It is looking for its cluster.";

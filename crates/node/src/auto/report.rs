@@ -153,6 +153,9 @@ pub struct Report {
     /// The end of the continuous backup, if the process has read it while it had no leader.
     #[prost(message, optional, tag = "70")]
     pub backup: Option<BackupEnd>,
+    /// The backup that its history began with, if this process restored it automatically. The shell sets this.
+    #[prost(message, optional, boxed, tag = "71")]
+    pub restored_from: Option<Box<BackupEnd>>,
 }
 
 /// The latest state in a continuous backup. The default describes an empty archive.
@@ -176,6 +179,11 @@ impl BackupEnd {
     /// Describes a backup of the history of `member`.
     pub fn of(member: &Report, term: u64, index: u64, revision: i64) -> BackupEnd {
         BackupEnd { cluster_id: member.cluster_id, history: member.history().to_string(), term, index, revision }
+    }
+
+    /// Returns whether the backup has all of a member's data.
+    pub(super) fn is_complete_for(&self, member: &Report) -> bool {
+        self.compare(member).is_some_and(Ordering::is_ge)
     }
 
     /// Compares the backup with a member's data. Returns `None` if their histories differ.

@@ -77,7 +77,13 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
 /// Returns whether `peer`, which the member at `urls` has in `--initial-cluster`, serves a second store. A member
 /// without `auto` reports that.
 pub fn is_rival(own: &Report, urls: &[String], peer: &Report) -> bool {
-    peer.leader != 0 && !peer.shares_history(own) && peer.lists(urls)
+    // Members that were restored or forced separately do not list each other.
+    let are_restored = own.history().is_restored() && peer.history().is_restored();
+    let is_sibling =
+        peer.cluster_id == own.cluster_id || are_restored && (peer.origin == own.origin || peer.members.len() == 1);
+    // All directories that etcd's tool restores have the same history.
+    let is_twin = peer.member_id == own.member_id && peer.name != own.name;
+    peer.leader != 0 && if peer.shares_history(own) { is_twin } else { is_sibling || peer.lists(urls) }
 }
 
 /// Returns whether most voters follow `leader` with sound data, not counting `own`.

@@ -433,10 +433,71 @@ fn the_advice_does_not_interrupt_a_restore() {
 }
 
 #[test]
-fn only_a_cluster_that_lists_a_restored_member_is_its_rival() {
-    let own = Report { origin: 77, ..report(1, 1) };
-    assert!(is_rival(&own, &member(1).peer_urls, &report(2, 2)));
-    assert!(!is_rival(&own, &member(4).peer_urls, &report(2, 2)));
+fn a_rival_lists_the_member_or_was_recovered_like_it() {
+    let sole = |id| Report { members: vec![Listed::of(&member(id))], cluster_id: id, origin: 77, ..report(id, id) };
+    assert!(is_rival(&sole(1), &member(1).peer_urls, &report(2, 2)));
+    for (peer, expected) in [
+        (report(2, 2), false),
+        (Report { origin: 78, ..report(2, 2) }, false),
+        (Report { origin: 77, ..report(2, 2) }, true),
+        (Report { origin: 78, ..sole(2) }, true),
+        (Report { leader: 0, ..sole(2) }, false),
+        (Report { cluster_id: 4, ..report(2, 2) }, true),
+        (Report { name: "m2".into(), ..sole(4) }, true),
+        (sole(4), false),
+    ] {
+        assert_eq!(is_rival(&sole(4), &member(4).peer_urls, &peer), expected, "{peer:?}");
+    }
+}
+
+#[test]
+fn a_restore_counts_as_running_only_if_no_voter_holds_it_up() {
+    let holder = report(1, 0);
+    let backup = Some(BackupEnd::of(&holder, 0, 9, 0));
+    let ready = Report { backup, origin: 77, problem: advice::READY.into(), ..request("m2", "http://m2") };
+    for (problem, text) in [(advice::PREPARING, "are restoring"), (advice::NO_QUORUM, "held up on m3.")] {
+        let third = Report { problem: problem.into(), ..request("m3", "http://m3") };
+        let advice = advice::recovery_advice(&[&holder, &ready, &third]);
+        assert!(advice.contains(text), "{advice}");
+    }
+}
+
+#[test]
+fn a_conflict_is_decided_only_if_the_restored_backup_had_all_of_the_old_data() {
+    for (index, text) in [(8, "keep both"), (9, "Stop m4")] {
+        let restored_from = Some(BackupEnd::of(&report(4, 0), 0, index, 0).into());
+        let advice = advice::describe_conflict(&report(4, 0), &Report { origin: 77, restored_from, ..report(1, 1) });
+        assert!(advice.contains(text), "{advice}");
+    }
+}
+
+#[test]
+fn only_a_survivor_shows_that_the_archived_cluster_is_down() {
+    let (applicant, end) = (sole_applicant(), BackupEnd::of(&report(4, 0), 0, 9, 0));
+    let empty = |id| Report { phase: Phase::Empty.into(), ..report(id, 0) };
+    for (reports, expected) in [
+        (vec![empty(1), empty(2), report(4, 0)], true),
+        (vec![empty(1), empty(2), empty(4)], false),
+        (vec![empty(1), report(4, 0)], false),
+        (vec![empty(1), empty(2), report(4, 2)], false),
+        (vec![empty(1), empty(2), Report { history_id: 6, ..report(4, 0) }], false),
+    ] {
+        assert_eq!(applicant.has_seen_stopped(&survey(&reports), &end, &[1, 2, 4].map(member)), expected);
+    }
+}
+
+fn sole_applicant() -> Applicant {
+    let plan = Plan {
+        members: vec![member(1)],
+        own: member(1),
+        cluster_id: CLUSTER,
+        token: 0,
+        may_bootstrap: true,
+        was_removed: false,
+        election_ms: 1,
+        is_replica: false,
+    };
+    Applicant::new(plan, 1, 0)
 }
 
 #[test]
@@ -446,17 +507,7 @@ fn a_wait_for_an_omitted_member_names_the_cause() {
         (Silence::Unsupported, "Upgrade m4"),
         (Silence::Misdirected, "another peer URL"),
     ] {
-        let plan = Plan {
-            members: vec![member(1)],
-            own: member(1),
-            cluster_id: CLUSTER,
-            token: 0,
-            may_bootstrap: true,
-            was_removed: false,
-            election_ms: 1,
-            is_replica: false,
-        };
-        let mut applicant = Applicant::new(plan, 1, 0);
+        let mut applicant = sole_applicant();
         let omitted = Member { client_urls: vec!["http://c4".into()], ..member(4) };
         applicant.staged(BackupEnd::default(), vec![member(1), omitted]);
         let mut survey = survey(std::slice::from_ref(applicant.report()));

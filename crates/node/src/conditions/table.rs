@@ -205,8 +205,9 @@ conditions! {
     ClusterConflict = "cluster_conflict" => Row {
         message: "It is in conflict with peers in its --initial-cluster, which run a different cluster with a quorum, \
             so clients can write to two separate stores.",
-        remedy: "If only this member was restored, stop it, move its data aside and replace it. Otherwise, stop the \
-            other cluster, or correct --initial-cluster. Its log names the peer.",
+        remedy: "If only this member was restored, stop it, move its data aside and replace it. If each member is a \
+            cluster of its own, restore them all from one snapshot with the full --initial-cluster. Otherwise, stop \
+            the other cluster, or correct --initial-cluster. Its log names the peer.",
         rationale: "It keeps serving and stays ready, because it may be the first member of a deliberate restore.",
         health: Some("CLUSTER CONFLICT"),
         waivers: &["serializable=true"],
@@ -349,6 +350,14 @@ conditions! {
         remedy: "Replace the file; no restart is needed.",
         scope: Scope::Summarized,
         ..WARNING
+    },
+    BackupUnrestored = "backup_unrestored" => Row {
+        message: "Another cluster owns its backup archive. This cluster started empty, so it serves none of that data.",
+        remedy: "If it should have that data, save a snapshot of any new writes that you need, stop every member, move \
+            their data aside, and restore the backup as in the recovery guide. Otherwise, give this cluster a new \
+            --backup-url.",
+        rationale: "It keeps serving and stays ready, because it may be a new cluster with a wrong --backup-url.",
+        ..CRITICAL
     },
     BackupFailing = "backup_failing" => Row {
         message: "Its backup is failing, and it keeps retrying.",

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use cetera_archive::records::Mark;
 use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
-use cetera_archive::succession::silence_ms;
+use cetera_archive::succession::{next_head_ms, silence_ms};
 use cetera_archive::{Error, Flags, Store, catalog};
 use cetera_backup::Access;
 use cetera_log as log;
 use cetera_net::clock;
-use cetera_node::auto::BackupEnd;
+use cetera_node::auto::{BackupEnd, check_list};
 use cetera_node::recovery::Start;
 use cetera_state::member::Member;
 use cetera_storage::vfs::Vfs;
@@ -85,6 +85,7 @@ impl Target {
         let archive = find(self.store.as_ref())?;
         // A mount point that lacks its file system is empty too.
         if let (None, Some(dir)) = (&archive, &self.directory) {
+            super::mounts::require_mounted(dir)?;
             let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
             writable
                 .map_err(|error| format!("{} is empty and not writable; is it mounted? ({error})", dir.display()))?;
@@ -93,16 +94,17 @@ impl Target {
     }
 
     /// Creates an initial member with the latest archived state in the empty directory `dir`. Returns its origin, the
-    /// restored point, and the members at that point.
+    /// restored point, and the members at that point. `is_stopped` says whether the cluster with that point and those
+    /// members has been seen to be down.
     pub(crate) fn restore(
         &self,
         archive: &Archive,
         vfs: &Arc<dyn Vfs>,
         dir: &Path,
         start: &Start,
+        is_stopped: impl FnOnce(&BackupEnd, &[Member]) -> bool,
     ) -> Result<(u64, BackupEnd, Vec<Member>), String> {
-        let quiet_until = self.watch_owner(archive)?;
-        let left = quiet_until.saturating_duration_since(Instant::now());
+        let left = self.watch_owner(archive, false)?.saturating_duration_since(Instant::now());
         if left > SLEEP_MAX {
             return Err(format!("waiting another {} s to confirm that no cluster still writes to it", left.as_secs()));
         }
@@ -118,20 +120,24 @@ impl Target {
         };
         let created = restore::create_member(&reader, archive, dir, start).map_err(explain)?;
         check_list(&created.members, &start.initial_members)?;
+        let end = restore::latest(archive).map_err(explain)?;
+        let quiet_until = self.watch_owner(archive, is_stopped(&end, &created.members))?;
         std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
-        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?)?;
+        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?, false)?;
         log::info!(
             "restored the backup; waiting for the other members to restore the same point",
             "timeline" = u64::from(created.timeline),
             "revision" = created.revision,
             "archived-at" = time_text(created.time_ms),
         );
-        Ok((created.origin, restore::latest(archive).map_err(explain)?, created.members))
+        crate::metrics::backup::set_restored(created.origin, end.clone());
+        Ok((created.origin, end, created.members))
     }
 
     /// Returns when the archive's owner will have been silent for long enough. Fails if it has written since this
-    /// process first looked, even if it has stopped since.
-    fn watch_owner(&self, archive: &Archive) -> Result<Instant, String> {
+    /// process first looked, even if it has stopped since. With `is_stopped`, one missed head is enough. That wait
+    /// remains, because the old processes may still run after others have taken their addresses.
+    fn watch_owner(&self, archive: &Archive, is_stopped: bool) -> Result<Instant, String> {
         let contenders = archive.contenders();
         let Watch { since, ends } = Watch::begin(archive);
         // The silence began no later than an inspection that found the same ends.
@@ -142,7 +148,8 @@ impl Target {
         watch.ends.take_if(|before| Some(&*before) != ends.as_ref());
         watch.ends.as_ref().ok_or(IN_USE)?;
         let interval_ms = self.settings.interval.as_millis().try_into().unwrap_or(u64::MAX);
-        let wait_ms = contenders.last().map_or(0, |catalog| silence_ms(catalog.head.as_ref(), interval_ms));
+        let period_ms = if is_stopped { next_head_ms } else { silence_ms };
+        let wait_ms = contenders.last().map_or(0, |catalog| period_ms(catalog.head.as_ref(), interval_ms));
         let wait_ms = wait_ms.max(archive.unconfirmed_ms(clock::unix_ms()));
         watch.since.checked_add(Duration::from_millis(wait_ms)).ok_or_else(|| IN_USE.to_owned())
     }
@@ -159,19 +166,6 @@ pub(super) fn refuse_substitute(store: &dyn Store) -> Result<(), String> {
         true => Err(catalog::SUBSTITUTE.to_owned()),
         false => Ok(()),
     }
-}
-
-/// Rejects a list that predates the cluster's growth, because the omitted members could still have a quorum. A list
-/// without any archived member describes a move to other hosts.
-pub(super) fn check_list(archived: &[Member], listed: &[Member]) -> Result<(), String> {
-    let is_listed =
-        |member: &&Member| listed.iter().flat_map(|it| &it.peer_urls).any(|url| member.peer_urls.contains(url));
-    let (named, omitted): (Vec<_>, Vec<_>) = archived.iter().filter(|member| !member.is_learner).partition(is_listed);
-    if named.is_empty() || omitted.len() <= named.len() {
-        return Ok(());
-    }
-    let names: Vec<&str> = omitted.iter().map(|member| &*member.name).collect();
-    Err(format!("--initial-cluster omits {}, which may still have a quorum; list every member", names.join(", ")))
 }
 
 pub(super) struct Warnings;

@@ -77,7 +77,7 @@ fn check_directory(dir: &Path, config: &Config) -> Result<(), String> {
 }
 
 /// Returns the absolute form of a path that may not exist yet, without symbolic links, and the device that holds it.
-fn resolve(path: &Path) -> (PathBuf, Option<u64>) {
+pub(super) fn resolve(path: &Path) -> (PathBuf, Option<u64>) {
     let (mut resolved, mut device) = (PathBuf::new(), None);
     for part in std::path::absolute(path).as_deref().unwrap_or(path).components() {
         if part == Component::ParentDir {

@@ -1,5 +1,5 @@
 //! Detects that a member without `auto` has become a cluster of its own beside its configured peers, as happens if it
-//! alone is restored with the default flags.
+//! is restored with the default flags.
 
 use std::time::{Duration, Instant};
 
@@ -78,7 +78,10 @@ fn find(own: &Report, own_urls: &[String], peers: &[String]) -> Option<String> {
         Ok(peer) => is_rival(own, own_urls, &peer).then_some(url),
         // etcd does not tell its peers whether it has a leader, so a running majority counts as a quorum.
         Err((Silence::Unsupported, _)) => {
-            let (_, members) = remote::members(&url, REPORT_TIMEOUT).ok().filter(|(id, _)| *id != own.cluster_id)?;
+            let (cluster_id, members) = remote::members(&url, REPORT_TIMEOUT).ok()?;
+            if cluster_id == own.cluster_id {
+                return (members.len() == 1 && own.members.len() == 1).then_some(url);
+            }
             running += usize::from(members.iter().flat_map(|it| &it.peer_urls).any(|url| own_urls.contains(url)));
             (2 * running > members.iter().filter(|it| !it.is_learner).count()).then_some(url)
         }

@@ -6,10 +6,13 @@ use cetera_archive::records::{Head, Mark};
 use cetera_archive::status::{FailureCause, Status};
 use cetera_node::auto::{BackupEnd, Report};
 use cetera_node::conditions::{Condition, Finding};
+use cetera_node::history::History;
 
 use super::{family, metric};
 
 static STATUS: Mutex<Option<(Status, Option<AutoRestore>)>> = Mutex::new(None);
+/// The origin and the source of the last state that this process restored automatically.
+static RESTORED: Mutex<Option<(u64, BackupEnd)>> = Mutex::new(None);
 
 /// The prospects of `--backup-auto-restore`.
 #[derive(Copy, Clone)]
@@ -32,6 +35,10 @@ pub(crate) fn set(status: Status, auto_restore: Option<AutoRestore>) {
     *STATUS.lock().unwrap_or_else(PoisonError::into_inner) = Some((status, auto_restore));
 }
 
+pub(crate) fn set_restored(origin: u64, end: BackupEnd) {
+    *RESTORED.lock().unwrap_or_else(PoisonError::into_inner) = Some((origin, end));
+}
+
 /// Returns whether this member has a backup, and whether it restores that automatically.
 pub(super) fn flags() -> (bool, bool) {
     let status = STATUS.lock().unwrap_or_else(PoisonError::into_inner);
@@ -39,8 +46,10 @@ pub(super) fn flags() -> (bool, bool) {
 }
 
 /// Adds the backup's position and conditions to a report.
-pub(super) fn describe(report: &mut Report) {
+pub(super) fn describe(report: &mut Report, history: History) {
     let Some((status, auto_restore)) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
+    let restored = RESTORED.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    report.restored_from = restored.filter(|(origin, _)| *origin == history.origin).map(|(_, end)| Box::new(end));
     report.archived_revision = status.head.as_ref().map(|head| head.mark.revision);
     if let Some(Head { mark, epoch, .. }) = status.unproven_head.filter(|head| head.restorable && !head.contested) {
         report.backup = Some(BackupEnd::of(report, epoch.map_or(0, |epoch| epoch.term), mark.index, mark.revision));
@@ -48,9 +57,13 @@ pub(super) fn describe(report: &mut Report) {
     if status.is_missing {
         report.add(Finding::own(Condition::BackupMissing));
     }
+    let is_refused = status.failure.as_ref().is_some_and(|failure| failure.cause == FailureCause::Foreign);
+    if is_refused && history.has_started_empty() || status.head.as_ref().is_some_and(|head| head.unrestored) {
+        report.add(Finding::own(Condition::BackupUnrestored));
+    }
     if status.failure.is_some() {
         report.add(Finding::own(Condition::BackupFailing));
-    } else if status.head.is_some_and(|head| head.guest) {
+    } else if status.head.is_some_and(|head| head.guest && !head.unrestored) {
         report.add(Finding::own(Condition::BackupForeign));
     } else if let Some(obstacle) = auto_restore.and_then(|it| it.obstacle) {
         report.add(Finding::new(Condition::AutoRestoreBlocked, obstacle.to_owned()));

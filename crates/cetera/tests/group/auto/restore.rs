@@ -121,6 +121,7 @@ fn an_automatic_restore_waits_until_a_replica_proves_to_be_older() {
     site.await_status(REPLICA, "restore the continuous backup");
     site.start(0, &["--backup-auto-restore"]);
     site.assert_value(0, "latest", "archived");
+    site.await_status(REPLICA, "restored from a backup that has all data of m3");
 }
 
 #[test]
