@@ -166,7 +166,11 @@ impl Runbook {
             }
             self.act(name, action)?;
         }
-        self.act("final-restart", Self::finish)
+        self.act("final-restart", Self::finish)?;
+        if self.plan.replicas {
+            self.act("lose-voters", Self::lose_voters)?;
+        }
+        Ok(())
     }
 
     fn act(&mut self, name: &'static str, action: Action) -> Step {

@@ -6,6 +6,7 @@
 mod faults;
 mod machines;
 mod promises;
+mod replicas;
 mod volumes;
 
 use cetera_archive::restore::Target;
@@ -64,7 +65,11 @@ impl Runbook {
             self.audit()?;
         }
         self.restart(&self.cluster.machines.clone());
-        self.settle(&self.bystanders(&[]))
+        self.settle(&self.bystanders(&[]))?;
+        if self.plan.replicas && self.plan.backup && self.size() < SIZE_MAX {
+            self.act_auto("outlive-voters", Self::outlive_voters)?;
+        }
+        Ok(())
     }
 
     fn act_auto(&mut self, name: &'static str, action: Action) -> Step {
@@ -380,15 +385,21 @@ impl Runbook {
         }
         if has_backup {
             self.note("restore-on", &machines);
-            let restored = Restorer::new(&self.backup().store).and_then(|it| it.restore(None, Target::Latest));
-            let model = &mut self.cluster.model;
-            model.revision += restored.map_err(|error| ScriptError(format!("backup: {error}")))?.bump as i64;
-            model.compacted = model.revision;
+            self.expect_bump()?;
         } else {
             self.cluster.model = Model::default();
         }
         self.script.world.revision_min = self.cluster.model.revision;
         self.bootstrap_auto()
+    }
+
+    /// Raises the model's revision as an automatic restore does.
+    fn expect_bump(&mut self) -> Step {
+        let restored = Restorer::new(&self.backup().store).and_then(|it| it.restore(None, Target::Latest));
+        let model = &mut self.cluster.model;
+        model.revision += restored.map_err(|error| ScriptError(format!("backup: {error}")))?.bump as i64;
+        model.compacted = model.revision;
+        Ok(())
     }
 
     /// Waits until every member promises that a restore without options returns the latest state.

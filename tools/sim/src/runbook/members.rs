@@ -62,11 +62,7 @@ impl Runbook {
     pub(super) fn add_member(&mut self, machine: usize, writer: usize) -> Step {
         self.script.world.core.unique += 1;
         let (id, learner) = (member_id(machine, self.script.world.core.unique), self.rng.chance(500));
-        self.change(Task::Add { machine, id, learner }, |state| state.members.iter().any(|member| member.id == id))?;
-        let flags = Flags { initial_members: Vec::new(), ..self.flags(writer) };
-        let history = self.script.world.core.checks.history_of(writer);
-        self.install(machine, id, flags, history);
-        self.start(&[machine]);
+        self.join(machine, id, learner, writer)?;
         self.cluster.machines.push(machine);
         if self.rng.chance(500) {
             self.put_key(writer)?;
@@ -76,6 +72,16 @@ impl Runbook {
             self.change(Task::Promote(id), votes)?;
         }
         self.script.until("the new member serves", |script| script.world.hosts[machine].is_serving())
+    }
+
+    /// Lists a new member, and starts it with the flags of the one on machine `peer`.
+    pub(super) fn join(&mut self, machine: usize, id: u64, learner: bool, peer: usize) -> Step {
+        self.change(Task::Add { machine, id, learner }, |state| state.members.iter().any(|member| member.id == id))?;
+        let flags = Flags { initial_members: Vec::new(), ..self.flags(peer) };
+        let history = self.script.world.core.checks.history_of(peer);
+        self.install(machine, id, flags, history);
+        self.start(&[machine]);
+        Ok(())
     }
 
     /// Removes a running member, and frees its machine once the others no longer need its vote.

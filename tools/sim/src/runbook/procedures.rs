@@ -1,6 +1,7 @@
 //! Valid procedures, as the operations guide describes them.
 
 use cetera_bugs::Bug;
+use cetera_rng::member_id::replica_id;
 
 use super::machines::{TOKEN, bootstrap_flags, initial_member_id};
 use super::{COMPARISON_US, Cluster, MACHINES, NO_CHECKPOINTS, Runbook, SIZES, Step};
@@ -131,6 +132,38 @@ impl Runbook {
         self.verify()?;
         let size = self.rng.pick(&SIZES);
         self.resize_to(size)
+    }
+
+    /// Adds a read replica, and loses the voters. Then continues from the replica, or restores a snapshot beside it.
+    pub(super) fn lose_voters(&mut self) -> Step {
+        let (voters, replica) = (self.cluster.machines.clone(), self.free_machines()[0]);
+        let id = replica_id(self.rng.bits());
+        self.join(replica, id, true, voters[0])?;
+        self.cluster.machines.push(replica);
+        self.put_key(voters[0])?;
+        self.verify()?;
+        let survivor = Cluster { machines: vec![replica], ..self.cluster.clone() };
+        if self.rng.chance(500) {
+            self.release(&voters);
+            self.force(replica);
+            self.cluster = survivor;
+            self.verify()?;
+            let size = self.rng.pick(&SIZES);
+            return self.resize_to(size);
+        }
+        self.detach(&[replica]);
+        self.stop(&[replica]);
+        self.put_key(voters[0])?;
+        let snapshot = self.download(voters[0])?;
+        let restore = self.plan_restore(snapshot, &voters, TOKEN);
+        self.restore(&restore, &voters)?;
+        self.start(&[&voters[..], &[replica]].concat());
+        self.cluster = restore.cluster(&voters);
+        self.verify()?;
+        self.write_some()?;
+        self.verify_recoverable(&survivor)?;
+        self.release(&[replica]);
+        Ok(())
     }
 
     /// Rolls every member back to copies that were taken at the same time.

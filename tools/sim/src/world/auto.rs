@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cetera_archive::restore::{Archive, create_member, latest};
-use cetera_node::auto::{JoinReply, Outcome, Silence, Step, Survey, Verdict, review};
+use cetera_node::auto::{BackupEnd, JoinReply, Outcome, Silence, Step, Survey, Verdict, check_list, review};
 use cetera_node::conditions::Conditions;
 use cetera_node::event::{Event, Ticket};
 use cetera_node::recovery::Start;
@@ -168,7 +168,12 @@ impl World {
         let step = applicant.decide(&shell.survey, now_ms);
         self.core.trace.say(self.core.now_us, "AUTO", || format!("m{host} {step:?}: {}", applicant.report().problem));
         match step {
-            Step::Wait => {}
+            Step::Wait => {
+                if let Some(backup) = self.core.backup.as_ref().filter(|_| applicant.needs_backup()) {
+                    let end = |archive: Option<Archive>| archive.map_or(Ok(BackupEnd::default()), |it| latest(&it));
+                    applicant.inspected(Archive::find(&backup.store.fork()).and_then(end).ok());
+                }
+            }
             Step::Join(url) => {
                 shell.joining = (url, JOIN_REQUESTS);
                 self.next_round(host, 0, AutoEvent::Join);
@@ -200,6 +205,7 @@ impl World {
         let created = create_member(&reader_on(&store, Arc::new(disk.clone())), &archive, Path::new(DATA_DIR), &start);
         self.hosts[host].shell().expect("the applicant is running").staged = created.is_ok().then_some(disk);
         let (end, created) = created.and_then(|it| Ok((latest(&archive)?, it))).map_err(|error| error.to_string())?;
+        check_list(&created.members, &start.initial_members)?;
         let applicant = self.hosts[host].shell().and_then(|shell| shell.applicant.as_mut());
         applicant.expect("the applicant is running").staged(end, created.members);
         Ok(created.origin)
@@ -228,13 +234,16 @@ impl World {
         Some(())
     }
 
-    /// Turns an applicant into a member. While any other machine has a member, the checks allow no second history.
+    /// Turns an applicant into a member. While any other machine has a member, except a read replica, the checks allow
+    /// no second history.
     fn create(&mut self, host: usize, id: u64, flags: Flags, staged: Option<MemoryVfs>) {
         let auto = self.auto(host);
         auto.creates = staged.is_none();
         let crash = auto.crash_next_creation.take();
+        let is_replica = |at: usize| self.hosts[at].auto.as_ref().is_some_and(|auto| auto.plan.is_replica);
+        let other = (0..self.hosts.len()).find(|at| self.core.ids[*at] != 0 && !is_replica(*at));
         let (core, own) = (&mut self.core, &mut self.hosts[host]);
-        let history = match core.ids.iter().position(|id| *id != 0) {
+        let history = match other {
             Some(other) => core.checks.history_of(other),
             None => core.checks.begin_history(flags.initial_members.len() as u64),
         };
