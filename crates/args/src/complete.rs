@@ -48,7 +48,10 @@ pub fn answer(root: &'static Command, mut words: Vec<Vec<u8>>) -> String {
             return untrusted(found.unwrap_or_default());
         }
         _ => {
-            let children = path[path.len() - 1].children.iter().map(|child| (child.name().to_string(), child.short));
+            let children = path[path.len() - 1].children.iter().map(|child| {
+                let page = crate::program::page(&[&path[..], &[child]].concat());
+                (child.name().to_string(), page.map_or(child.short, |(_, page)| page.summary))
+            });
             children.filter(|(name, _)| name.starts_with(last)).collect()
         }
     };

@@ -39,6 +39,20 @@ impl Exit {
     pub fn silent(code: i32) -> Exit {
         Exit { code, text: None }
     }
+
+    /// Adds a hint under the name `cetera`, unless the error has one.
+    pub fn hint(self, hint: impl Display) -> Exit {
+        match &self.text {
+            Some(text) if crate::program::is_cetera() && !self.has_hint() => {
+                Exit::new(self.code, format_args!("{text}\nHint: {hint}"))
+            }
+            _ => self,
+        }
+    }
+
+    pub fn has_hint(&self) -> bool {
+        self.text.as_ref().is_some_and(|text| text.contains("\nHint: "))
+    }
 }
 
 /// Converts any error to [`ERROR`], except that a broken pipe exits silently with [`READER_GONE`].

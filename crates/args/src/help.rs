@@ -1,6 +1,7 @@
 //! Formats `--help` output.
 
 use super::{Command, Flag, Kind};
+use crate::program::{self, Manual, Page, as_typed};
 use std::collections::BTreeMap;
 
 const OPTIONS_HINT: &str =
@@ -10,6 +11,9 @@ const OPTIONS_HINT: &str =
 const EXTENSION: &str = "(Cetera only)";
 
 pub(super) fn help(path: &[&'static Command]) -> String {
+    if let Some((manual, page)) = program::page(path) {
+        return from_manual(path, manual, page);
+    }
     if path[0].is_terse {
         return usage(path);
     }
@@ -17,6 +21,35 @@ pub(super) fn help(path: &[&'static Command]) -> String {
     let about = if command.long.is_empty() { command.short } else { command.long };
     let hint = if path[0].hides_persistent { OPTIONS_HINT } else { "" };
     format!("{}\n\n{}{hint}", about.trim_end(), usage(path))
+}
+
+/// Formats the help of a command under the name `cetera`.
+fn from_manual(path: &[&'static Command], manual: Manual, page: Page) -> String {
+    let (command, name) = (path[path.len() - 1], program::full_name(path));
+    let arguments = match command.children {
+        [] => command.usage[command.name().len()..].replace(" [options]", ""),
+        _ => " <command>".to_owned(),
+    };
+    let mut text = format!("{}\n\nUsage:\n  {name} [flags]{arguments}", page.about(command.long));
+    text += &match command.groups {
+        [] => manual.subcommands(page.command),
+        _ => manual.by_task(|name| command.children.iter().any(|child| child.name() == name)),
+    };
+    text += &format!("\n\n{}", page.examples());
+    let reword = |flag: &Flag| {
+        let usage = page.flag(flag.name).unwrap_or(flag.usage.trim_end_matches(EXTENSION).trim_end());
+        Flag { usage, ..*flag }
+    };
+    let own: Vec<Flag> = command.flags.iter().chain(listed_persistent(command)).map(reword).collect();
+    text += &format!("\n\nFlags:\n{}", flag_usages(&own.iter().collect::<Vec<_>>(), Some(page.name())));
+    let inherited: Vec<&Flag> = path[..path.len() - 1].iter().flat_map(|c| listed_persistent(c)).collect();
+    if !inherited.is_empty() {
+        text += &format!("\nGlobal Flags:\n{}", flag_usages(&inherited, None));
+    }
+    if path[0].hides_persistent {
+        text += &as_typed("\n`cetera options` lists the global flags, such as --endpoints, --user and -w.\n");
+    }
+    text
 }
 
 pub(super) fn usage(path: &[&'static Command]) -> String {

@@ -1,4 +1,5 @@
-//! Parses command lines and prints help as Go's Cobra does, with the same messages.
+//! Parses command lines and prints help as Go's Cobra does, with the same messages. Under the name `cetera`,
+//! help and errors have their own style; see [`program`].
 //!
 //! This crate is internal to Cetera; see `docs/reference/stability.md`.
 
@@ -9,7 +10,9 @@ pub mod exit;
 mod flag;
 mod help;
 mod humanize;
+pub mod log;
 mod parse;
+pub mod program;
 pub mod report;
 mod suggest;
 mod table;
@@ -25,13 +28,14 @@ pub use flag::{Flag, Kind, Values};
 pub use help::options;
 pub use humanize::bytes as bytes_text;
 pub use parse::{Invocation, command_position, find, parse_line};
-pub use suggest::did_you_mean;
+pub use suggest::{did_you_mean, did_you_mean_flag};
 pub use table::{draw as table_text, draw_left as left_table_text, draw_narrow as narrow_table_text};
 pub use warning::{silence_warnings, warn, warn_always, warn_ignored};
 
 use cetera_formats::{message, report_line};
 
-use crate::exit::{ERROR, Exit};
+use crate::exit::{BAD_ARGS, ERROR, Exit};
+use crate::program::{full_name, is_cetera};
 
 /// The etcd release that the tools report as their version.
 pub const VERSION: &str = "3.7.5";
@@ -48,7 +52,7 @@ pub struct Command {
     pub usage: &'static str,
     pub short: &'static str,
     pub long: &'static str,
-    /// Optional examples, one per line.
+    /// The examples that etcd's tools show, one per line. Those of `cetera` are in its [`program::Manual`].
     pub example: &'static str,
     /// The group under which the parent lists this command, if any.
     pub group: &'static str,
@@ -119,15 +123,17 @@ impl Command {
 
 /// Runs the command that `args` (without the program name) select, prints any error, and returns the exit code.
 pub fn main(root: &'static Command, args: Vec<OsString>) -> i32 {
-    let args = args.into_iter().map(OsStringExt::into_vec).collect();
-    match run(root, args) {
-        Ok(()) => 0,
-        Err(Exit { code, text: None }) => code,
-        Err(Exit { code, text: Some(text) }) => {
-            report::note(format_args!("Error: {text}"));
-            code
-        }
+    main_with(root, args, |_| ())
+}
+
+/// Like [`main`], and calls `explain` after it has printed an error.
+pub fn main_with(root: &'static Command, args: Vec<OsString>, explain: fn(&Exit)) -> i32 {
+    let Err(exit) = run(root, args.into_iter().map(OsStringExt::into_vec).collect()) else { return 0 };
+    if let Some(text) = &exit.text {
+        report::note(format_args!("Error: {text}"));
     }
+    explain(&exit);
+    exit.code
 }
 
 /// Finds the command, parses its flags and runs it.
@@ -139,6 +145,16 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     }
     let (path, rest) = find(root, args);
     let command = path[path.len() - 1];
+    if is_cetera()
+        && !command.children.is_empty()
+        && let Some(at) = parse::word_position(&path, &rest).filter(|at| rest[*at] != b"help")
+    {
+        // Report the first mistake: an unknown flag hides the command, and an unknown command has no flags.
+        return match Invocation::parse(&path, rest[..at].to_vec()) {
+            Ok(_) => unknown_command(&path, &rest[at]),
+            Err(error) => fail(&path, &error),
+        };
+    }
     if path.len() == 1
         && let Some(word) = parse::first_word(&path, &rest)
     {
@@ -146,7 +162,7 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     }
     let invocation = match Invocation::parse(&path, rest) {
         Ok(invocation) => invocation,
-        Err(error) => return fail(root, &error, &format!("{}\n", help::usage_after_error(&path))),
+        Err(error) => return fail(&path, &error),
     };
     let shows_help = command.run.is_none() || invocation.flags.bool("help");
     // The arguments may contain a password, so these messages do not repeat them all.
@@ -157,7 +173,8 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
         warn("ignoring the arguments because of -h or --help; put -- before an argument that starts with -");
     }
     match command.run {
-        Some(run) if !shows_help => run(&invocation),
+        Some(run) if !shows_help => run(&invocation)
+            .map_err(|exit| if exit.code == BAD_ARGS { exit.hint(usage_hint(&full_name(&path))) } else { exit }),
         _ => print(help::help(&invocation.path).as_bytes()),
     }
 }
@@ -165,17 +182,24 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
 /// Fails for a `word` that is not a subcommand of the last command in `path` (contract T-41).
 fn unknown_command(path: &[&'static Command], word: &[u8]) -> Result<(), Exit> {
     let text = suggest::unknown_command(path, &String::from_utf8_lossy(word));
+    if is_cetera() {
+        return Err(Exit::error(text).hint(format_args!("`{} --help` lists the commands", full_name(path))));
+    }
     print_failure(path[0], &text, &format!("Run '{} --help' for usage.\n", full_name(path)))
 }
 
-fn full_name(path: &[&'static Command]) -> String {
-    path.iter().map(|command| command.name()).collect::<Vec<_>>().join(" ")
+/// Returns the hint that follows a usage error of `command`, which starts with the program's name.
+pub fn usage_hint(command: &str) -> String {
+    format!("`{command} --help` shows the usage and examples")
 }
 
 pub fn run_help(invocation: &Invocation) -> Result<(), Exit> {
     let root = invocation.path[0];
     let (path, rest) = find(root, invocation.args.clone());
     if !path[path.len() - 1].children.is_empty() && !rest.is_empty() {
+        if is_cetera() {
+            return unknown_command(&path, &rest[0]);
+        }
         let topic: Vec<_> = rest.iter().map(|a| format!("`{}`", report_line(&String::from_utf8_lossy(a)))).collect();
         let _ = write!(std::io::stderr(), "Unknown help topic [{}]\n{}", topic.join(" "), help::usage(&path));
         return Err(Exit::silent(ERROR));
@@ -190,13 +214,16 @@ pub fn print(bytes: &[u8]) -> Result<(), Exit> {
     Ok(out.flush()?)
 }
 
-/// Prints a usage error and the command's usage, and fails.
+/// Fails with a usage error. Under the names of etcd's tools, also prints the command's usage.
 pub fn misused(invocation: &Invocation, error: &str) -> Result<(), Exit> {
-    fail(invocation.path[0], error, &format!("{}\n", help::usage_after_error(&invocation.path)))
+    fail(&invocation.path, error)
 }
 
-fn fail(root: &Command, error: &str, usage: &str) -> Result<(), Exit> {
-    print_failure(root, &message(error), usage)
+fn fail(path: &[&'static Command], error: &str) -> Result<(), Exit> {
+    if is_cetera() {
+        return Err(Exit::error(error).hint(usage_hint(&full_name(path))));
+    }
+    print_failure(path[0], &message(error), &format!("{}\n", help::usage_after_error(path)))
 }
 
 fn print_failure(root: &Command, error: &str, usage: &str) -> Result<(), Exit> {

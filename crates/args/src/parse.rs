@@ -2,11 +2,13 @@
 
 use super::{Command, Flag, Kind, Values};
 use crate::exit::Exit;
+use crate::suggest::did_you_mean_flag;
 use cetera_formats as go;
 
 /// Every command has this flag; its help text is generated.
 const HELP: Flag = Flag::bool("help", "").letter('h');
 
+#[derive(Clone)]
 pub struct Invocation {
     /// The commands from the root to the selected one.
     pub path: Vec<&'static Command>,
@@ -112,7 +114,7 @@ pub(super) fn first_word<'a>(path: &[&'static Command], args: &'a [Vec<u8>]) -> 
     word_position(path, args).map(|at| &args[at][..])
 }
 
-fn word_position(path: &[&'static Command], args: &[Vec<u8>]) -> Option<usize> {
+pub(super) fn word_position(path: &[&'static Command], args: &[Vec<u8>]) -> Option<usize> {
     let known = known_flags(path);
     let takes_next = |flag: Option<&Flag>| flag.is_none_or(|f| f.kind != Kind::Bool);
     let mut at = 0;
@@ -139,7 +141,8 @@ fn set_long(values: &mut Values, arg: &[u8], rest: &mut impl Iterator<Item = Vec
     }
     let mut parts = arg.splitn(2, |byte| *byte == b'=');
     let name = String::from_utf8_lossy(parts.next().unwrap_or_default());
-    let flag = *values.find(&name).ok_or_else(|| format!("unknown flag: --{}", go::redact_flag(&name)))?;
+    let advice = || did_you_mean_flag(&name, values.all().map(|flag| flag.name));
+    let flag = *values.find(&name).ok_or_else(|| format!("unknown flag: --{}{}", go::redact_flag(&name), advice()))?;
     let value = match parts.next() {
         Some(value) => value.to_vec(),
         None if flag.kind == Kind::Bool => b"true".to_vec(),
@@ -155,7 +158,15 @@ fn set_letters(values: &mut Values, text: &str, next: &mut dyn FnMut() -> Option
     while let Some(letter) = rest.chars().next() {
         let all = rest;
         rest = &rest[letter.len_utf8()..];
-        let unknown = || format!("unknown shorthand flag: '{letter}' in -{}", redact_letters(values, all));
+        let unknown = || {
+            // The user may have typed a long flag with one dash.
+            let name = text.split('=').next().unwrap_or_default();
+            let advice = match values.find(name) {
+                None if crate::program::is_cetera() => "; put -- before arguments that start with a dash".to_owned(),
+                long => did_you_mean_flag(name, long.map(|flag| flag.name)),
+            };
+            format!("unknown shorthand flag: '{letter}' in -{}{advice}", redact_letters(values, all))
+        };
         let flag = *values.find_letter(letter).ok_or_else(unknown)?;
         if let Some(value) = rest.strip_prefix('=') {
             return set(values, &flag, value);
@@ -188,6 +199,8 @@ fn set(values: &mut Values, flag: &Flag, value: &str) -> Result<(), String> {
             Some(letter) => format!("-{letter}, --{}", flag.name),
             None => format!("--{}", flag.name),
         };
+        let expected = flag.expected().filter(|_| crate::program::is_cetera());
+        let why = expected.map_or(why, |values| format!("expected {values}"));
         format!("invalid argument {} for \"{name}\" flag: {why}", go::quote(value.as_bytes()))
     })
 }

@@ -1,18 +1,23 @@
-//! Suggests alternatives to an unknown command.
+//! Suggests alternatives to an unknown command or flag.
 
 use super::Command;
+use crate::program::{full_name, is_cetera};
 use cetera_formats as go;
 use std::collections::BTreeSet;
 
 const DISTANCE: usize = 2;
+/// Many flags share a word, and a longer list would not help.
+const FLAGS_MAX: usize = 4;
 
 /// Groups of words that commands, or other tools, use for the same operation.
-const SYNONYMS: [&[&str]; 5] = [
+const SYNONYMS: [&[&str]; 7] = [
     &["del", "delete", "remove", "revoke", "rm", "unset"],
     &["put", "add", "create", "grant", "mk", "set", "write"],
     &["get", "cat", "read", "show"],
     &["ls", "dir", "keys", "list", "tree"],
     &["status", "health", "info"],
+    &["rev", "revision", "to-revision"],
+    &["write-out", "format", "json", "output"],
 ];
 
 /// Returns a question such as "did you mean `status`?", or `None` if none of `names` resembles `typed`.
@@ -21,13 +26,22 @@ pub fn did_you_mean<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -
     (!near.is_empty()).then(|| format!("did you mean {}?", near.join(" or ")))
 }
 
+/// Returns the end of an error about the flag `typed`, such as "; did you mean `--prefix`?". It is empty if none of
+/// `names` resembles the flag, and under the names of etcd's tools.
+pub fn did_you_mean_flag<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> String {
+    let near = nearest(&typed.replace('_', "-"), names);
+    let near: Vec<String> = near.iter().take(FLAGS_MAX).map(|name| format!("`--{name}`")).collect();
+    if near.is_empty() || !is_cetera() { String::new() } else { format!("; did you mean {}?", near.join(" or ")) }
+}
+
 pub(super) fn unknown_command(path: &[&'static Command], typed: &str) -> String {
     let (parent, quoted) = (path[path.len() - 1], go::quote(go::redact_value(typed).as_bytes()));
-    let mut text = format!("unknown command {quoted} for \"{}\"", crate::full_name(path));
-    let near = match path[0].is_terse || crate::warning::is_silent() {
-        true => cobra_suggestions(parent, typed),
-        false => nearest(typed, parent.children.iter().map(Command::name)),
-    };
+    let mut text = format!("unknown command {quoted} for \"{}\"", full_name(path));
+    if is_cetera() {
+        text.extend(did_you_mean(typed, parent.children.iter().map(Command::name)).map(|it| format!("; {it}")));
+        return text;
+    }
+    let near = cobra_suggestions(parent, typed);
     if !near.is_empty() {
         text += "\n\nDid you mean this?\n";
         text.extend(near.iter().map(|name| format!("\t{name}\n")));
@@ -35,7 +49,8 @@ pub(super) fn unknown_command(path: &[&'static Command], typed: &str) -> String 
     text
 }
 
-/// Returns the best matches in alphabetical order: synonyms, or else completions, or else the closest spellings.
+/// Returns the best matches in alphabetical order: synonyms, or else completions, or else the closest spellings,
+/// or else names that share a part.
 fn nearest<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     let typed = typed.to_lowercase();
     let synonyms = SYNONYMS.into_iter().find(|group| group.contains(&typed.as_str())).unwrap_or_default();
@@ -48,7 +63,8 @@ fn nearest<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Vec<&'a
             Some((2, 0))
         } else {
             let edits = if is_transposed(&typed, name) { 1 } else { distance(&typed, name) };
-            (edits <= DISTANCE.min(typed.len() / 2)).then_some((3, edits))
+            let shares_part = name.ends_with(&format!("-{typed}")) || (name.len() > 3 && typed.starts_with(name));
+            (edits <= DISTANCE.min(typed.len() / 2)).then_some((3, edits)).or(shares_part.then_some((4, 0)))
         }
     };
     let ranked: BTreeSet<_> = names.into_iter().filter_map(|name| Some((rank(name)?, name))).collect();

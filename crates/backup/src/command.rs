@@ -19,11 +19,6 @@ use cetera_args::{Command, Invocation};
 static ROOT: Command = Command { usage: "cetera", children: &[BACKUP], ..Command::EMPTY };
 
 const BACKUP: Command = Command {
-    long: "List, verify and restore the archive that a cluster writes with --backup-url.
-
-URL is file:///DIRECTORY or s3://BUCKET/PREFIX?endpoint=URL&region=REGION. S3 credentials come from
-the AWS_* environment variables. The commands never change the archive, and are safe to run while
-the cluster is running. They exit with 0 on success, and with 1 on a problem or an error.",
     persistent: &session::FLAGS,
     children: &[list::COMMAND, verify::COMMAND, restore::COMMAND, check::COMMAND, keygen::COMMAND],
     ..Command::new("backup", "List, verify and restore continuous backups", no_command)

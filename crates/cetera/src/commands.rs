@@ -4,8 +4,12 @@
 
 use std::ffi::OsString;
 
+use cetera_args::program::Manual;
 use cetera_config::flags::Values;
 use cetera_config::flags::table::SECTIONS;
+
+/// The summary and the examples of every command.
+pub(crate) const MANUAL: Manual = Manual(include_str!("manual.txt"));
 
 /// The code that runs a command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -24,19 +28,19 @@ pub(crate) enum Handler {
     Completion,
 }
 
-/// A command's name, description and handler.
-pub(crate) type Entry = (&'static str, &'static str, Handler);
+/// A command's name and handler.
+pub(crate) type Entry = (&'static str, Handler);
 
-/// The commands that are separate tools, in help order.
+/// The commands that are separate tools.
 pub(crate) const TOOLS: [Entry; 8] = [
-    ("ctl", "Run a client command, like etcdctl; you can omit `ctl`", Handler::Ctl),
-    ("dev", "Run a local cluster for experiments", Handler::Dev),
-    ("util", "Inspect and restore snapshots offline, like etcdutl", Handler::Util),
-    ("backup", "List, verify and restore continuous backups", Handler::Backup),
-    ("migrate", "Check, follow and finalize a migration from etcd", Handler::Migrate),
-    ("config", "Show the effective configuration: cetera config show", Handler::Config),
-    ("gateway", "Run a TCP proxy in front of a cluster", Handler::Proxy),
-    ("grpc-proxy", "Run a gRPC proxy that shares watches between clients", Handler::Proxy),
+    ("ctl", Handler::Ctl),
+    ("dev", Handler::Dev),
+    ("util", Handler::Util),
+    ("backup", Handler::Backup),
+    ("migrate", Handler::Migrate),
+    ("config", Handler::Config),
+    ("gateway", Handler::Proxy),
+    ("grpc-proxy", Handler::Proxy),
 ];
 
 #[derive(Debug, Eq, PartialEq)]
@@ -50,10 +54,10 @@ pub(crate) enum Selection {
 pub(crate) fn all() -> impl Iterator<Item = Entry> {
     TOOLS.into_iter().chain(cetera_ctl::commands().iter().map(|command| match command.name() {
         // Without `ctl`, these three describe `cetera` itself.
-        name @ "help" => (name, command.short, Handler::Help),
-        name @ "version" => (name, "Print the version", Handler::Version),
-        name @ "completion" => (name, command.short, Handler::Completion),
-        name => (name, command.short, Handler::Client),
+        name @ "help" => (name, Handler::Help),
+        name @ "version" => (name, Handler::Version),
+        name @ "completion" => (name, Handler::Completion),
+        name => (name, Handler::Client),
     }))
 }
 

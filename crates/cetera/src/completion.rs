@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use cetera_args::{completion_script, print};
 use cetera_config::flags::table::SECTIONS;
 
-use crate::commands::{self, Handler, Selection, is_client_flag, is_server_flag};
-use crate::dev;
+use crate::commands::{self, Handler, MANUAL, Selection, is_client_flag, is_server_flag};
+use crate::{dev, usage};
 
 /// The hidden command that requests candidates.
 pub(crate) const WORD: &str = "__complete";
@@ -15,17 +15,12 @@ const SHELLS: [&str; 4] = ["bash", "zsh", "fish", "powershell"];
 
 /// Runs `cetera completion SHELL`.
 pub(crate) fn script(args: &[OsString]) -> i32 {
-    let usage = format!("Usage: cetera completion {}\n", SHELLS.join("|"));
-    let text = match args {
-        [flag] if flag == "--help" || flag == "-h" => Some(usage.clone()),
-        [shell] => completion_script(&shell.to_string_lossy(), "cetera"),
-        _ => None,
-    };
-    let Some(text) = text else {
-        eprint!("{usage}");
-        return 2;
-    };
-    output(&text)
+    if let [shell] = args
+        && let Some(text) = completion_script(&shell.to_string_lossy(), "cetera")
+    {
+        return output(&text);
+    }
+    usage::bad_choice("completion", args.first().filter(|_| args.len() == 1), &SHELLS)
 }
 
 /// Prints the candidates for the last word, in the format of [`cetera_args::complete`].
@@ -35,7 +30,8 @@ pub(crate) fn complete(mut words: Vec<OsString>) -> i32 {
     let [first, last] =
         [words.first(), words.last()].map(|word| word.map(|it| it.to_string_lossy()).unwrap_or_default());
     let request = |skipped: usize| [&[OsString::from(WORD)][..], &words[skipped..]].concat();
-    let all_commands = || commands::all().map(|(name, about, _)| (name.to_owned(), about));
+    let all_commands =
+        || commands::names().map(|name| (name.to_owned(), MANUAL.page(name).map_or("", |it| it.summary)));
     let server_flags = SECTIONS.iter().flat_map(|section| section.flags).map(|flag| (format!("--{}", flag.name), ""));
     let is_flag = last.starts_with('-');
     let candidates: Vec<(String, &str)> = match selection {

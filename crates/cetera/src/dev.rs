@@ -15,6 +15,8 @@ mod status;
 use std::ffi::OsString;
 use std::io::Write as _;
 
+use crate::commands::MANUAL;
+use cetera_args::program::as_typed;
 pub(crate) use options::COMMAND;
 use options::Wanted;
 
@@ -23,19 +25,16 @@ pub(crate) fn main(args: Vec<OsString>) -> i32 {
     let options = match options::read(args) {
         Ok(Wanted::Cluster(options)) => options,
         Ok(Wanted::Help) => {
-            say(options::HELP);
+            let examples = MANUAL.page("dev").map(|page| page.examples()).unwrap_or_default();
+            say(&format!("{}\n{examples}\n", as_typed(options::HELP)));
             return 0;
         }
-        Err(error) => {
-            complain(&error);
-            cetera_args::report::note("Run `cetera dev --help` for usage.");
-            return 2;
-        }
+        Err(error) => return crate::usage::misused("dev", &error),
     };
     match console::run(&options) {
         Ok(code) => code,
         Err(error) => {
-            complain(&error);
+            cetera_args::report::note(format_args!("Error: {error}"));
             1
         }
     }

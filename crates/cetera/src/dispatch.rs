@@ -2,22 +2,34 @@
 
 use std::ffi::OsString;
 
+use cetera_args::program::Program;
 use cetera_args::warn_ignored;
 use cetera_config::flags::{Note, Stop, Values};
 
-use crate::commands::{self, Handler, Selection};
+use crate::commands::{self, Handler, MANUAL, Selection};
 use crate::{completion, dev, usage};
 
-/// Returns the exit code. With `is_like_etcd`, for a name such as `etcd-3.7`, the server prints all help and errors.
-pub(crate) fn run(mut args: Vec<OsString>, is_like_etcd: bool) -> i32 {
+/// Returns the exit code. Under a `name` such as `etcd-3.7`, the server and the proxies print etcd's help and errors.
+pub(crate) fn run(mut args: Vec<OsString>, name: &[u8]) -> i32 {
     if args.first().is_some_and(|word| word == completion::WORD) {
+        install(name, args.get(1).and_then(|word| commands::find(word.to_str()?)));
         return completion::complete(args.split_off(1));
     }
-    let handler = match commands::select(&mut args) {
-        Selection::Command(handler) => handler,
+    let (selection, is_like_etcd) = (commands::select(&mut args), name.starts_with(b"etcd"));
+    let wants_help = args.iter().skip(1).any(is_help_flag);
+    let has_topic = args.get(1).is_some_and(|word| !is_help_flag(word));
+    match selection {
+        Selection::Command(Handler::Help) if has_topic || !wants_help => return run(help_line(&args[1..]), name),
+        Selection::Command(Handler::Proxy) if is_like_etcd => {}
+        Selection::Command(handler) => install(name, Some(handler)),
         _ if is_like_etcd => return cetera_server::main(args),
+        _ => install(name, None),
+    }
+    let handler = match selection {
+        Selection::Command(handler) => handler,
+        Selection::Unknown(word) if wants_help => return usage::page(&word),
         Selection::Unknown(word) => return usage::unknown_command(&word),
-        Selection::Server => return serve(args),
+        Selection::Server => return usage::unknown_server_flag(&args).unwrap_or_else(|| serve(args)),
     };
     match handler {
         Handler::Client => client(args),
@@ -32,15 +44,39 @@ pub(crate) fn run(mut args: Vec<OsString>, is_like_etcd: bool) -> i32 {
             1
         }
         Handler::Migrate => cetera_migrate::main(args),
-        Handler::Config => cetera_server::show_config(&args[1..]),
+        Handler::Config => config(&args[1..]),
         Handler::Proxy => cetera_proxy::main(args),
-        Handler::Help => run(help_line(&args[1..]), is_like_etcd),
-        Handler::Version if args.get(1).is_some_and(is_help_flag) => run(vec!["--help".into()], is_like_etcd),
+        Handler::Help => usage::page("help"),
+        Handler::Version if wants_help => usage::page("version"),
+        Handler::Completion if wants_help => usage::page("completion"),
         Handler::Version => {
             warn_ignored(&commands::bytes(&args[1..]), "version takes no arguments");
             cetera_server::main(vec!["--version".into()])
         }
         Handler::Completion => completion::script(&args[1..]),
+    }
+}
+
+/// Makes help and errors use the words that the user typed.
+fn install(name: &[u8], handler: Option<Handler>) {
+    let name = if name.is_empty() { "cetera".to_owned() } else { cetera_formats::shell_word(name) };
+    let client = commands::all().filter(|(_, handler)| *handler == Handler::Client).map(|(name, _)| name);
+    let (tool, shortcuts) = match handler {
+        Some(Handler::Ctl) => (Some("ctl"), client.collect()),
+        Some(Handler::Util) => (Some("util"), Vec::new()),
+        _ => (None, Vec::new()),
+    };
+    Program { name, tool, shortcuts, manual: MANUAL }.install();
+}
+
+fn config(args: &[OsString]) -> i32 {
+    match args {
+        [word, ..] if word == "help" || is_help_flag(word) => usage::page("config"),
+        [word, flags @ ..] if word == "show" => match Values::defaults().parse(flags, &mut Vec::new()) {
+            Err(Stop::Help) => usage::page("config show"),
+            _ => usage::unknown_server_flag(flags).unwrap_or_else(|| cetera_server::show_config(args)),
+        },
+        _ => usage::bad_choice("config", args.first(), &["show"]),
     }
 }
 

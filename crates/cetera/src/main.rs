@@ -56,7 +56,7 @@ fn main() {
         }
         Some("etcd") if is_proxy => cetera_proxy::main(args),
         Some("etcd") => cetera_server::main(args),
-        _ => dispatch::run(args, name.as_encoded_bytes().starts_with(b"etcd")),
+        _ => dispatch::run(args, name.as_encoded_bytes()),
     };
     std::process::exit(code);
 }

@@ -22,6 +22,9 @@ macro_rules! with_both_servers {
 mod awkward;
 mod completion;
 mod endpoints;
+#[cfg(all(target_os = "linux", feature = "backup"))]
+mod examples;
+mod hints;
 mod input;
 mod jobs;
 mod offline;

@@ -1,6 +1,7 @@
 //! Builds a client from the global flags and provides the session that each command runs in.
 
 mod discover;
+pub mod hint;
 pub mod http;
 pub(crate) mod rpc;
 mod tls;
@@ -183,9 +184,11 @@ impl Session {
         }
         if flags.bool("debug") {
             print_environment(&flags);
+            rpc::log_attempts();
         }
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (config, endpoints) = Config::read(&flags, &runtime)?;
+        hint::begin(invocation, &config, &endpoints);
         let format = Format::named(flags.text("write-out"), flags.bool("hex"))
             .ok_or_else(|| Exit::new(BAD_FEATURE, "unsupported output format"))?;
         if endpoints.is_empty() {
@@ -204,7 +207,7 @@ impl Session {
         let limit = if self.config.dial_timeout.is_zero() { Duration::MAX } else { self.config.dial_timeout };
         let error = match self.block_on(async { tokio::time::timeout(limit, self.client.log_in_raw()).await }) {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(status)) => rpc::Error(status),
+            Ok(Err(status)) => rpc::Error::from(status),
             // The client already knows why it has no connection.
             Err(_elapsed) => {
                 self.connection_error(Duration::from_millis(1)).unwrap_or_else(rpc::Error::deadline_exceeded)
@@ -266,9 +269,22 @@ impl Session {
         endpoint: &str,
         user: Option<(String, String)>,
         tls: Option<Tls>,
-    ) -> Result<Client, Exit> {
+    ) -> Result<(Client, Option<hint::Target>), Exit> {
         go::check_url_passwords(endpoint).map_err(Exit::bad_args)?;
-        Config { user, token: None, tls, tls_flag_prefix: "--dest-", ..self.config.clone() }.client(endpoint)
+        let config = Config { user, token: None, tls, tls_flag_prefix: "--dest-", ..self.config.clone() };
+        Ok((config.client(endpoint)?, hint::target().map(|target| target.at(endpoint, &config))))
+    }
+
+    /// Returns the subject of a hint about one endpoint.
+    pub(crate) fn hint_target(&self, endpoint: &str) -> Option<hint::Target> {
+        hint::target().map(|target| target.at(endpoint, &self.config))
+    }
+
+    /// Prints `text` about a failure at one endpoint, for a command that continues with the others.
+    pub(crate) fn report_at(&self, endpoint: &str, error: &rpc::Error, text: &str) {
+        let label = if crate::program::is_cetera() { "Error: " } else { "" };
+        crate::cli::report::note(format_args!("{label}{text}"));
+        hint::blame_at(&error.0, self.hint_target(endpoint));
     }
 
     pub(crate) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {

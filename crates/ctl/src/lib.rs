@@ -16,7 +16,6 @@ pub mod fuzz;
 mod input;
 mod job;
 mod printer;
-mod program;
 mod prompt;
 mod transfer;
 mod walk;
@@ -25,12 +24,13 @@ pub use cetera_etcd::raw::redact_keys;
 // Older releases defined these here.
 #[doc(hidden)]
 pub use {
-    cetera_args::{API_VERSION, VERSION, bytes_text, completion_script, exit, main as run, table_text},
+    cetera_args::{API_VERSION, VERSION, bytes_text, completion_script, exit, log, main as run, table_text},
     cetera_formats::json_string,
-    cetera_log::tool as log,
 };
 
 use std::ffi::OsString;
+
+use cetera_args::program::{self, Manual, Program};
 
 /// Runs the command in `args`, which excludes the program name, and returns the process's exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
@@ -38,10 +38,11 @@ pub fn main(args: Vec<OsString>) -> i32 {
     cli::main(&command::ROOT, args)
 }
 
-/// Works like [`main`], but warns about ignored input, has more tables, and reports an unreachable server plainly.
+/// Works like [`main`], but warns about ignored input, has more tables, and prints plain errors with hints.
 pub fn main_as_cetera(args: Vec<OsString>) -> i32 {
-    program::set_cetera();
-    cli::main(&command::ROOT, args)
+    // The `cetera` binary has already installed its own name and manual.
+    Program { name: "cetera".to_owned(), tool: None, shortcuts: Vec::new(), manual: Manual("") }.install();
+    cli::main_with(&command::ROOT, args, connect::hint::explain)
 }
 
 /// Returns the top-level commands.

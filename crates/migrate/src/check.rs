@@ -29,10 +29,6 @@ The cluster is checked if endpoints are given, or if nothing else is. The data d
 use by etcd. Flags after `--` are read as the server would read them, with the ETCD_* variables.
 
 Exits with 0 if there are no blockers.",
-    example: "cetera migrate check --endpoints=https://10.0.0.1:2379 --cacert=ca.crt --user=root
-cetera migrate check /var/lib/etcd
-cetera migrate check --config-file=/etc/etcd/etcd.yml
-cetera migrate check -- --name=m1 --data-dir=/var/lib/etcd --election-timeout=2000",
     flags: &[
         Flag::bool("allow-managed-data-dir", "accept a directory that RKE2, K3s or Gardener's sidecar has managed"),
         Flag::text("data-dir", "", "etcd's data directory on this host"),
@@ -53,7 +49,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let has_endpoints = |flags: &Values| flags.changed("endpoints") || flags.changed("discovery-srv");
     let (live, mut members) = match has_endpoints(&options) || !(has_flags || directory.is_some()) {
         true => {
-            let session = Session::open(&options)?;
+            let session = Session::open(invocation, &options)?;
             let (live, members) = session.runtime.block_on(Live::check(&session, given.as_ref(), &mut findings));
             // A stopped member's directory is often checked in a shell that has ETCDCTL_ENDPOINTS set.
             let is_waived = live.is_silent() && directory.is_some() && !has_endpoints(&invocation.flags);

@@ -83,6 +83,8 @@ impl Cluster {
         }
         let probes = targets.into_iter().map(|(url, client)| Probe::run(session, url, client, token.as_deref()));
         cluster.assemble(session, list, join_all(probes).await);
+        let refused_login = cluster.login_error.as_ref().filter(|error| is_denied(error));
+        cetera_ctl::connect::hint::blame(refused_login.or(cluster.unlisted.as_ref()));
         cluster.find_exclusions();
         cluster.measure_lag().await;
         cluster

@@ -25,7 +25,7 @@ With authentication, it requires the root role. Running it again is harmless.",
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     invocation.require_args(0, "finalize takes no arguments; use --endpoints")?;
     let (flags, format) = read_flags(invocation)?;
-    let session = Session::open(&flags)?;
+    let session = Session::open(invocation, &flags)?;
     let mut findings = Findings::default();
     let outcome = session.runtime.block_on(finalize(&session, &mut findings));
     let mut text = Text::default();

@@ -15,7 +15,7 @@ mod status;
 
 use std::ffi::OsString;
 
-use cetera_args::exit::Exit;
+use cetera_args::exit::{ERROR, Exit};
 use cetera_args::{Command, Invocation};
 
 static ROOT: Command = Command { usage: "cetera", children: &[MIGRATE], ..Command::EMPTY };
@@ -37,7 +37,11 @@ and with 1 on a blocker, a refusal or an error.",
 
 /// Runs the command in `args`, which start with `migrate`, and returns the process's exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
-    cetera_args::report::main(&ROOT, args, cetera_formats::message)
+    let code = cetera_args::report::main(&ROOT, args, cetera_formats::message);
+    if code == ERROR {
+        cetera_ctl::connect::hint::report_blamed();
+    }
+    code
 }
 
 /// Returns the root of the command tree.

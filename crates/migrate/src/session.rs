@@ -48,9 +48,10 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn open(flags: &Values) -> Result<Session, Exit> {
+    pub(crate) fn open(invocation: &Invocation, flags: &Values) -> Result<Session, Exit> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (config, endpoints) = Config::read(flags, &runtime)?;
+        connect::hint::begin(invocation, &config, &endpoints);
         // This reports an empty or malformed endpoint and an unreadable certificate as errors in the flags.
         config.plain_builder(&endpoints).build()?;
         let slow_timeout = if flags.changed("command-timeout") { config.command_timeout } else { SLOW_CALL_TIMEOUT };

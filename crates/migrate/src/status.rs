@@ -27,7 +27,6 @@ pub(crate) const COMMAND: Command = Command {
     long: "Show each member's implementation, version, role, lag and hash agreement, and the next step.
 
 Exits with 0 if every member is reachable, has caught up and agrees, and no alarm is active.",
-    example: "cetera migrate status --endpoints=https://10.0.0.1:2379 --wait --timeout=10m",
     flags: &[
         Flag::bool("wait", "wait until every member is reachable, has caught up and agrees"),
         Flag::duration("timeout", "5m", "how long to --wait"),
@@ -41,7 +40,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if flags.changed("timeout") && !flags.bool("wait") {
         return Err(Exit::error("--timeout requires --wait; --command-timeout limits a single request"));
     }
-    let session = Session::open(&flags)?;
+    let session = Session::open(invocation, &flags)?;
     let (cluster, findings) = session.runtime.block_on(async {
         let (cluster, mut findings) = match flags.bool("wait") {
             true => wait(&session, flags.duration("timeout")).await,

@@ -27,7 +27,7 @@ use crate::member::{Host, Member, MemberEvent, Restart};
 
 /// More threads than a failed startup frees when it stops them.
 const STARTUP_THREADS: usize = 24;
-const HELP_HINT: &str = "Run `cetera --help` for an overview, or `cetera --help-all` to list all flags.\n";
+const HELP_HINT: &str = "Hint: --help-all lists the server's flags\n";
 
 /// Runs the server with the arguments that follow the program name.
 ///
@@ -107,13 +107,16 @@ fn report_stop(stop: &Stop, notes: &[Note]) -> i32 {
             print(&(config::version_text() + &own));
             0
         }
-        Stop::Usage(line) => {
-            let hint = if is_called_etcd() { "  etcd -h | --help\n    Show all flags.\n" } else { HELP_HINT };
-            eprint(&format!("{line}\n{}\n{hint}", flags::USAGE));
+        Stop::Usage(line) if is_called_etcd() => {
+            eprint(&format!("{line}\n{}\n  etcd -h | --help\n    Show all flags.\n", flags::USAGE));
             2
         }
-        Stop::Failure(error) if terminal::is_interactive() => {
-            eprint(&format!("cetera: {error}\n{HELP_HINT}"));
+        Stop::Usage(line) => {
+            eprint(&format!("Error: {line}\n{HELP_HINT}"));
+            2
+        }
+        Stop::Failure(error) if !is_called_etcd() => {
+            eprint(&format!("Error: {error}\n{}", if error.contains("\nHint: ") { "" } else { HELP_HINT }));
             1
         }
         Stop::Failure(error) => {

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use cetera_args::exit::Exit;
+use cetera_args::log;
 use cetera_args::{Command, Flag, Invocation, misused};
 use cetera_formats::{json_string, parse_int};
-use cetera_log::tool as log;
 
 use crate::failed;
 
@@ -51,7 +51,7 @@ pub fn defrag(invocation: &Invocation) -> Result<(), Exit> {
     };
     // Scripts wait for etcdutl's two messages.
     let path = ("path", json_string(dir.as_bytes()));
-    log::line("info", None, "defragmenting", std::slice::from_ref(&path));
+    log::step("info", None, "defragmenting", std::slice::from_ref(&path));
     let detail = json_string(detail.as_bytes());
     let fields = [path, ("current-db-size-bytes-diff", "0".to_owned()), ("detail", detail)];
     log::line("info", None, "finished defragmenting directory", &fields);

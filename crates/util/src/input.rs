@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 
 use cetera_args::Invocation;
 use cetera_args::exit::Exit;
+use cetera_args::log;
 use cetera_bolt::export;
 use cetera_bolt::file::Database;
 use cetera_bolt::schema::Tables;
 use cetera_bolt::snapshot::{Planner, Status};
 use cetera_formats::json_string;
-use cetera_log::tool as log;
 use cetera_node::salvage::{Options, Salvaged, is_member_directory, salvage};
 use cetera_storage::datadir::{CONVERSION_FILE, LOCK_FILE};
 use cetera_storage::vfs::{RealVfs, Vfs as _};

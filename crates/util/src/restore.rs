@@ -8,6 +8,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use cetera_args::exit::Exit;
+use cetera_args::log;
 use cetera_args::{Command, Flag, Invocation};
 use cetera_bolt::file::Database;
 use cetera_bolt::import;
@@ -15,7 +16,6 @@ use cetera_bolt::schema::Tables;
 use cetera_bolt::snapshot::check_sum;
 use cetera_config::Founding;
 use cetera_formats::json_string;
-use cetera_log::tool as log;
 use cetera_node::recovery::{self, Start, StartError};
 use cetera_state::member::Member;
 
@@ -83,12 +83,12 @@ fn restore(invocation: &Invocation) -> Result<(), Exit> {
     }
     let text = |path: &Path| json_string(path.display().to_string().as_bytes());
     let fields = [("path", text(file)), ("wal-dir", text(&target.wal_dir())), ("data-dir", text(target.data_dir()))];
-    log::line("info", None, "restoring snapshot", &fields);
+    log::step("info", None, "restoring snapshot", &fields);
     let added: Vec<_> = founding.members.iter().map(|member| added(member, founding.cluster_id)).collect();
     target.fill(|vfs, dir| {
         let snapshot = open(invocation, dir)?;
         let tables = Tables::read(&snapshot).map_err(|error| unreadable(file, error))?;
-        log::line("info", None, "Trimming membership information from the backend...", &[]);
+        log::step("info", None, "Trimming membership information from the backend...", &[]);
         let start = Start { previous_term: Some(tables.meta.term), ..start(founding) };
         let members = start.initial_members.clone();
         recovery::create_restored(vfs, dir, &start, |log| Ok(import::read(log, &snapshot, tables, members, bump)?))

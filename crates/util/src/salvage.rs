@@ -6,9 +6,9 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use cetera_args::exit::Exit;
+use cetera_args::log;
 use cetera_args::{Command, Flag, Invocation};
 use cetera_bolt::export;
-use cetera_log::tool as log;
 use cetera_node::salvage::{self, Options, Salvaged};
 use cetera_storage::vfs::{RealVfs, Vfs as _};
 

@@ -1,6 +1,7 @@
 //! Implements `version` and `completion`.
 
 use cetera_args::exit::Exit;
+use cetera_args::program::full_name;
 use cetera_args::{API_VERSION, VERSION, completion_script};
 use cetera_args::{Command, Invocation, misused, print};
 
@@ -22,6 +23,6 @@ fn completion(invocation: &Invocation) -> Result<(), Exit> {
     let shell = invocation.arg(0);
     match completion_script(&shell, "etcdutl") {
         Some(script) => print(script.as_bytes()),
-        None => misused(invocation, &format!("invalid argument {shell:?} for \"etcdutl completion\"")),
+        None => misused(invocation, &format!("invalid argument {shell:?} for \"{}\"", full_name(&invocation.path))),
     }
 }

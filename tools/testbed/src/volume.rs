@@ -12,13 +12,25 @@ const FILLER: &str = "filler";
 
 /// Runs the calling test again in a new mount namespace, where it calls `test`. Needs root or user namespaces.
 pub fn with_own_mounts(test: impl FnOnce()) {
+    in_namespace("--mount", test);
+}
+
+/// Works like [`with_own_mounts`], with a network that has only a loopback interface. The test may use any port.
+pub fn with_own_network(test: impl FnOnce()) {
+    in_namespace("--net", || {
+        succeed(Command::new("ip").args(["link", "set", "lo", "up"]));
+        test();
+    });
+}
+
+fn in_namespace(flag: &str, test: impl FnOnce()) {
     if std::env::var_os(IS_ISOLATED).is_some() {
         return test();
     }
     let mut command = Command::new("unshare");
     // SAFETY: geteuid only returns a number.
     command.args((unsafe { libc::geteuid() } != 0).then_some("--map-root-user"));
-    command.arg("--mount").arg(std::env::current_exe().expect("the test's path")).env(IS_ISOLATED, "1");
+    command.arg(flag).arg(std::env::current_exe().expect("the test's path")).env(IS_ISOLATED, "1");
     command.args([
         "--include-ignored",
         "--nocapture",
@@ -28,7 +40,7 @@ pub fn with_own_mounts(test: impl FnOnce()) {
     let output = command.output().expect("run unshare");
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     println!("{stdout}{stderr}");
-    assert!(output.status.success() && stdout.contains(" 1 passed"), "the test failed in its mount namespace");
+    assert!(output.status.success() && stdout.contains(" 1 passed"), "the test failed in its namespace");
 }
 
 /// A mounted file system, which is unmounted when it is dropped.

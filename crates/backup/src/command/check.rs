@@ -23,7 +23,6 @@ pub(super) const COMMAND: Command = Command {
 Run it with the server's user and AWS_* variables. It writes up to 9 MiB of scratch objects under
 check-ID/ and deletes them again. Exits with 1 if the server could not back up to this store. A
 warning, such as for a write-once bucket, does not change the exit code.",
-    example: "cetera backup check 's3://backups/prod?region=eu-west-1'",
     ..Command::new("check URL", "Test that the server can use a store", run)
 };
 

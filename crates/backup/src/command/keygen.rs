@@ -17,7 +17,6 @@ pub(super) const COMMAND: Command = Command {
 
 Members need only the public key to encrypt. The verify and restore commands need the private key,
 so keep a copy outside the cluster. The command never overwrites a file.",
-    example: "cetera backup keygen --output backup.key",
     flags: &[Flag::text("output", "", "key file to create (required)")],
     ..Command::new("keygen --output FILE", "Create a key for encrypted backups", run)
 };

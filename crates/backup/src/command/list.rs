@@ -13,7 +13,6 @@ pub(super) const COMMAND: Command = Command {
     long: "Show each timeline with its restorable windows, gaps, bases and size.
 
 This reads only names and manifests, and needs no key. Use verify to check the data.",
-    example: "cetera backup list file:///var/backups/cetera",
     ..Command::new("list URL", "Show the restorable windows and gaps", run)
 };
 

@@ -25,8 +25,6 @@ pub(super) const COMMAND: Command = Command {
 
 The default is the latest state of the archive's owner. If the requested point cannot be restored,
 the command fails and names the nearest one that can. It never overwrites a file.",
-    example: "cetera backup restore file:///var/backups/cetera --output latest.db
-cetera backup restore s3://backups/prod --to-time 2026-03-01T09:30:00Z --output before.db",
     flags: &[
         Flag::text("output", "", "snapshot file to create (required)"),
         Flag::int("to-revision", "0", "restore the last state that has this revision"),

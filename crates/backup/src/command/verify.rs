@@ -15,7 +15,6 @@ pub(super) const COMMAND: Command = Command {
 
 Checks all timelines unless --timeline is set. The temporary files take about twice the size of the
 database. Exits with 1 if it finds corruption, a mismatch or a gap.",
-    example: "cetera backup verify file:///var/backups/cetera",
     flags: &[Flag::text("temp-dir", "", "directory for temporary files (default: $TMPDIR)")],
     ..Command::new("verify URL", "Replay the archive and compare hashes", run)
 };

@@ -156,7 +156,9 @@ fn describe_transport(error: &HttpError) -> Failure {
         (_, Some(rustls::Error::InvalidMessage(_))) => "TLS failed; if the endpoint has no TLS, use http://".to_owned(),
         (_, Some(_)) => format!("TLS failed: {detail}"),
         (HttpErrorKind::Connect, _) if has_io(io::ErrorKind::UnexpectedEof) => format!("TLS failed: {detail}"),
-        _ if has_io(io::ErrorKind::ConnectionRefused) => "connection refused by the endpoint".to_owned(),
+        _ if has_io(io::ErrorKind::ConnectionRefused) => {
+            "connection refused by the endpoint; check its host and port, and that the store is running".to_owned()
+        }
         (HttpErrorKind::Connect, _) => format!("cannot connect to the endpoint: {detail}"),
         _ => format!("the connection failed: {detail}"),
     })

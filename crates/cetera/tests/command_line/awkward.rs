@@ -137,8 +137,8 @@ const TABLE: &[(&str, &str)] = &[
     ),
     ("backup check", r#"fails cetera backup check "file://$PWD/value/$K""#),
     ("backup keygen", r#"cetera backup keygen --output="$F.key"; fails cetera backup keygen --output="$F.key""#),
-    ("config", r#"env "ETCD_X$N=$K" cetera config show --name="$N"; fails cetera config show --config-file="$F""#),
-    ("config", r#"fails cetera config show "--x$K"; fails cetera config show --listen-client-urls="x$K""#),
+    ("config show", r#"env "ETCD_X$N=$K" cetera config show --name="$N"; fails cetera config show --config-file="$F""#),
+    ("config show", r#"fails cetera config show "--x$K"; fails cetera config show --listen-client-urls="x$K""#),
     ("dev", r#"fails cetera dev "--x$K"; fails cetera dev --data-dir="value/$F""#),
     ("gateway start", r#"fails cetera gateway start --endpoints=$EP --listen-addr=$EP --trusted-ca-file="$F""#),
     ("grpc-proxy start", r#"fails cetera grpc-proxy start --endpoints=$EP --listen-addr=$EP --namespace="$K""#),
@@ -300,7 +300,7 @@ fn every_command_handles_repeated_text() {
 fn leaves(store: &Store, path: &str) -> Vec<String> {
     let help = store.ok(&format!("cetera {path} --help"));
     let lists = help.split("\n\n").filter(|section| {
-        section.lines().next().is_some_and(|title| title == "Available Commands:" || title.ends_with(" commands"))
+        section.lines().next().is_some_and(|title| title == "Commands:" || title.ends_with(" commands:"))
     });
     let names = lists.flat_map(|list| list.lines().skip(1)).filter_map(|line| line.split_whitespace().next());
     let found: Vec<String> = names.flat_map(|name| leaves(store, &format!("{path} {name}"))).collect();
@@ -315,8 +315,6 @@ fn the_table_has_every_command() {
     let programs =
         completions.lines().filter_map(|line| Some(line.split_once('\t')?.0)).filter(|name| !is_client(name));
     let mut commands: Vec<String> = programs.flat_map(|program| leaves(&store, program)).collect();
-    // The help omits this command, to match etcdutl's.
-    commands.push("util snapshot salvage".to_owned());
     commands.sort();
     let mut listed: Vec<&str> = TABLE.iter().map(|(command, _)| *command).collect();
     listed.sort_unstable();

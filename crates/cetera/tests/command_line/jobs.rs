@@ -314,7 +314,7 @@ fn a_canceled_watch_handles_earlier_changes_and_prints_the_reason() {
 fn only_the_usage_after_an_etcdctl_error_omits_the_added_flags() {
     let store = Store::without_server();
     assert!(!store.run("etcdctl lock -x", 1).1.contains("--kill-on-loss"));
-    store.reports("cetera lock -x", 1, "--kill-on-loss");
+    store.reports("cetera lock --kill-on-los", 1, "--kill-on-loss");
     for script in ["etcdctl lock --help", "etcdctl __complete lock --ki"] {
         assert!(store.ok(script).contains("--kill-on-loss"), "{script}");
     }

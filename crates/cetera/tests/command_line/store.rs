@@ -1,6 +1,6 @@
 //! Starts a server, and runs shell scripts in which `cetera` and `etcdctl` connect to it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cetera_testbed::Cluster;
@@ -25,16 +25,24 @@ impl Store {
     }
 
     pub(crate) fn start(program: &Path) -> Store {
-        let cluster =
-            Cluster::start(program, 1, &["--bcrypt-cost=4", "--heartbeat-interval=10", "--election-timeout=100"]);
+        Store::start_with(program, &[])
+    }
+
+    pub(crate) fn start_with(program: &Path, flags: &[&str]) -> Store {
+        let flags = [&["--bcrypt-cost=4", "--heartbeat-interval=10", "--election-timeout=100"], flags].concat();
+        let cluster = Cluster::start(program, 1, &flags);
         let (endpoint, server) = (cluster[0].address().to_owned(), cluster[0].detach());
         Store { endpoint, server, cluster: Some(cluster), ..Store::without_server() }
     }
 
     /// Starts the gRPC proxy of the same program in front of this server.
     pub(crate) fn proxy(&self) -> Store {
+        self.proxy_of(&self.cluster.as_ref().expect("a server")[0].launch.program)
+    }
+
+    pub(crate) fn proxy_of(&self, program: &Path) -> Store {
         let store = Store::without_server();
-        let mut command = Command::new(&self.cluster.as_ref().expect("a server")[0].launch.program);
+        let mut command = Command::new(program);
         command.args(["grpc-proxy", "start", "--endpoints", &self.endpoint, "--listen-addr", &store.endpoint]);
         command.args(["--advertise-client-url", &store.endpoint]).current_dir(&store.dir);
         let server = Some(Server::spawn(&mut command, &store.dir.path().join("log")).expect("the proxy starts"));
@@ -46,6 +54,11 @@ impl Store {
     pub(crate) fn restrict(&self) {
         self.ok("cetera user add root:pw; cetera user add ann:pw; cetera role add app; cetera user grant-role ann app
                  cetera role grant-permission app readwrite /app/ --prefix; cetera auth enable");
+    }
+
+    /// Returns the path of a file in the scripts' working directory.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
     }
 
     pub(crate) fn shell(&self, script: &str) -> Command {

@@ -12,7 +12,7 @@ fn help_and_version_are_commands() {
         ("version", "--version"),
         ("help dev", "dev --help"),
         ("help config", "config --help"),
-        ("help lease grant", "ctl lease grant --help"),
+        ("help lease grant", "lease grant --help"),
     ] {
         assert_eq!(store.ok(&format!("cetera {short}")), store.ok(&format!("cetera {long}")));
     }
@@ -35,15 +35,50 @@ fn a_mistaken_command_gets_a_suggestion_in_plain_text() {
         ("dance", 1, "Error: unknown command \"dance\"\nHint: `cetera help`"),
         ("''", 1, "Error: unknown command \"\"\n"),
         ("--name m staus", 1, "a command must come first"),
-        ("--endpoint a:1 get k", 1, "unknown flag: --endpoint"),
-        ("ctl delete k", 1, "Did you mean this?\n\tdel\n"),
-        ("member ls", 1, "Did you mean this?\n\tlist\n"),
-        ("user rm ann", 1, "Did you mean this?\n\tdelete\n"),
+        ("--endpoint a:1 get k", 1, "unknown flag: --endpoint; did you mean `--endpoints`?"),
+        ("get k --prefx", 1, "did you mean `--prefix`?\nHint: `cetera get --help`"),
+        ("ctl get k -prefix", 1, "did you mean `--prefix`?\nHint: `cetera ctl get --help`"),
+        ("lock l sh -c true", 1, "put -- before"),
+        ("get k --limit=x", 1, "flag: expected an integer"),
+        ("get k --revision=1", 1, "did you mean `--rev`?"),
+        ("ctl --hexx get k", 1, "did you mean `--hex`?"),
+        ("--hexx get k", 2, "did you mean `--hex`?"),
+        ("--data-dri d", 2, "did you mean `--data-dir`?"),
+        ("config show --nmae m", 2, "did you mean `--name`?"),
+        ("config show --heartbeat-interval=1000", 1, "heartbeat-interval"),
+        ("config shwo", 2, "did you mean `show`?"),
+        ("completion bsah", 2, "did you mean `bash`?"),
+        ("dev --member 1", 2, "did you mean `--members`?"),
+        ("util hashkv --rve 1", 1, "did you mean `--rev`?\nHint: `cetera util hashkv --help`"),
+        ("gateway strat --listen-addr=x", 1, "for \"cetera gateway\"; did you mean `start`?"),
+        ("migrate chekc", 1, "did you mean `check`?"),
+        ("proxy", 1, "did you mean `grpc-proxy`?"),
+        ("restore", 1, "did you mean `snapshot restore` or"),
+        ("undo", 1, "see `cetera help undo`"),
+        ("put", 128, "\nHint: `cetera put --help`"),
+        ("ctl delete k", 1, "did you mean `del`?"),
+        ("member ls", 1, "did you mean `list`?"),
+        ("user rm ann", 1, "did you mean `delete`?"),
         ("help tpo", 1, "did you mean `top`?"),
     ] {
         let (_, error) = store.run(&format!("cetera {line}"), code);
+        assert!(error.starts_with("Error: ") && error.lines().count() == 2, "{line}: {error}");
         assert!(error.contains(expected), "{line}: {error}");
         assert!(!error.contains("{\"level\"") && !error.contains("etcd [flags]"), "{line}: {error}");
+    }
+}
+
+#[test]
+fn help_uses_the_typed_name() {
+    let store = Store::without_server();
+    store.ok("ln -s cetera kv");
+    for name in ["cetera", "cetera ctl", "kv", "kv ctl", "etcdctl"] {
+        let help = store.ok(&format!("{name} put --help"));
+        assert!(
+            help.contains(&format!("Usage:\n  {name} put ")) && help.contains(&format!("{name} options")),
+            "{help}"
+        );
+        assert_eq!(help.contains(&format!("\n  {name} put greeting hello\n")), name != "etcdctl", "{help}");
     }
 }
 
@@ -53,7 +88,7 @@ fn etcds_names_keep_etcds_errors() {
     store.ok("ln -s cetera etcd-3.7");
     for name in ["etcd", "etcd-3.7"] {
         store.reports(&format!("{name} staus"), 1, r#""msg":"failed to verify flags""#);
-        assert!(!store.ok(&format!("{name} --help")).contains("Commands:"));
+        assert!(!store.ok(&format!("{name} --help")).contains("Key commands:"));
     }
     store.reports("etcd -w json get k", 2, "flag provided but not defined: -w\n");
     for name in ["etcdctl", "etcdutl"] {
@@ -128,10 +163,8 @@ fn help_completion_and_the_prompt_know_the_same_commands() {
     assert_eq!(completions(&store, "help ''"), names);
 
     let help = store.ok("cetera help");
-    let list = help.split_once("Commands:\n").expect("a list").1.lines().take_while(|line| line.starts_with(' '));
-    // A tool has a line with its description, and the client's commands share lines that are indented further.
-    let listed =
-        list.flat_map(|line| line.split_whitespace().take(if line.starts_with("   ") { usize::MAX } else { 1 }));
+    let lists = help.split("\n\n").filter_map(|section| section.split_once(" commands:\n"));
+    let listed = lists.flat_map(|(_, list)| list.lines()).filter_map(|line| line.split_whitespace().next());
     assert_eq!(listed.map(str::to_owned).collect::<BTreeSet<_>>(), names);
 
     let lines: String = names.iter().map(|name| format!("{name} --help\n")).collect();
@@ -141,7 +174,7 @@ fn help_completion_and_the_prompt_know_the_same_commands() {
     for name in &names {
         assert!(prompt_help.split_whitespace().any(|word| word == name), "{name}: {prompt_help}");
         if client.contains(&name.as_str()) {
-            assert!(out.contains(&format!("Usage:\n  etcdctl {name} ")), "{name}: {errors}");
+            assert!(out.contains(&format!("Usage:\n  cetera ctl {name} ")), "{name}: {errors}");
         } else {
             assert!(name == "ctl" || errors.contains(&format!("run `cetera {name}`")), "{name}: {errors}");
         }
@@ -195,7 +228,10 @@ fn a_missing_server_is_reported_in_one_sentence() {
     ] {
         let (_, error) = store.run(&format!("cetera ctl {timeouts} {command}"), code);
         let start = format!("Error: cannot connect: {}", store.endpoint);
-        assert!(error.starts_with(&start) && error.lines().count() == 1, "{command}: {error}");
+        assert!(
+            error.starts_with(&start) && error.lines().count() == 2 && error.contains("\nHint: "),
+            "{command}: {error}"
+        );
     }
     store.reports(&format!("etcdctl {timeouts} get k"), 1, "}\nError: context deadline exceeded\n");
 }

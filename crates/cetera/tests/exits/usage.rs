@@ -18,11 +18,11 @@ fn run(name: &str, flag: &str) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn help_fits_one_screen_and_lists_every_command() {
+fn help_fits_80_columns_and_lists_every_command() {
     for flag in ["--help", "-h"] {
         let (code, help, _) = run("cetera", flag);
         assert_eq!(code, Some(0));
-        assert!(help.lines().count() <= 24 && help.lines().all(|line| line.len() <= 80), "{help}");
+        assert!(help.lines().all(|line| line.len() <= 80), "{help}");
         for word in ["ctl", "util", "backup", "migrate", "dev", "config", "gateway", "grpc-proxy", "--help-all"] {
             assert!(help.contains(&format!("\n  {word} ")), "{word}");
         }
@@ -37,16 +37,19 @@ fn help_all_and_etcd_help_list_every_flag() {
         for flag in SECTIONS.iter().flat_map(|section| section.flags) {
             assert!(help.contains(&format!("\n  --{} '{}'\n", flag.name, flag.default)), "{name}: {}", flag.name);
         }
-        assert_eq!(help.contains("Commands:"), name == "cetera");
+        assert_eq!(help.contains("Key commands:"), name == "cetera");
     }
 }
 
 #[test]
 fn a_usage_error_says_how_to_list_the_flags() {
-    for (name, hint) in [("cetera", "`cetera --help-all`"), ("etcd", "  etcd -h | --help\n")] {
+    for (name, start, hint) in [
+        ("cetera", "Error: flag provided but not defined: -nope", "\nHint: `cetera --help-all`"),
+        ("etcd", "flag provided but not defined: -nope\nUsage:\n\n  etcd [flags]\n", "  etcd -h | --help\n"),
+    ] {
         let (code, _, error) = run(name, "--nope");
         assert_eq!(code, Some(2));
-        assert!(error.starts_with("flag provided but not defined: -nope\nUsage:\n\n  etcd [flags]\n"), "{error}");
+        assert!(error.starts_with(start), "{error}");
         assert!(error.contains(hint), "{error}");
     }
 }

@@ -294,12 +294,12 @@ async fn an_empty_or_misencoded_password_on_stdin_is_rejected() {
         ] {
             let output = etcdctl(&deployment, command, input);
             let error = String::from_utf8_lossy(&output.stderr);
-            let last = error.lines().last().unwrap_or_default();
+            let last = error.lines().rfind(|line| !line.starts_with("Hint: ")).unwrap_or_default();
             assert!(!output.status.success() && last.contains(why), "{command} with {input:?}: {error}");
         }
     }
     assert!(!can_log_in(&mut deployment, "new", "").await);
     assert!(can_log_in(&mut deployment, "powerless", "powerless").await);
     let output = etcdctl(&deployment, "--user=powerless:powerless user passwd root --interactive=false", b"");
-    assert!(String::from_utf8_lossy(&output.stderr).ends_with("permission denied\n"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("permission denied\n"), "{output:?}");
 }

@@ -165,7 +165,8 @@ fn unused_prefix(session: &Session, invocation: &Invocation) -> Result<String, E
         return Ok(prefix.to_string());
     }
     let (quoted, word) = (quote(prefix.as_bytes()), shell_word(prefix.as_bytes()));
-    let text = format!("prefix {quoted} has keys. Delete with 'etcdctl del --prefix {word}' first");
+    let program = crate::program::full_name(&invocation.path[..1]);
+    let text = format!("prefix {quoted} has keys. Delete with '{program} del --prefix {word}' first");
     Err(Exit::new(INVALID_INPUT, text))
 }
 

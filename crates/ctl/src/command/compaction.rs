@@ -2,7 +2,7 @@
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation, print};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::Exit;
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::CompactionRequest;
@@ -18,8 +18,16 @@ pub(super) const COMMAND: Command = Command {
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     invocation.require_args(1, "compaction command needs 1 argument")?;
-    let revision = go::parse_int(&invocation.arg(0), 10).map_err(Exit::error)?;
+    let revision = match invocation.arg(0).as_str() {
+        "latest" if crate::program::is_cetera() => None,
+        number => Some(go::parse_int(number, 10).map_err(Exit::error)?),
+    };
     let session = Session::open(invocation)?;
+    let revision = match revision {
+        Some(revision) => revision,
+        // A read of any key returns the current revision.
+        None => session.block_on(rpc::get(&session.client, "\0"))?.header.map_or(0, |header| header.revision),
+    };
     session.call(&CompactionRequest { revision, physical: invocation.flags.bool("physical") })?;
     print(format!("compacted revision {revision}\n").as_bytes())
 }

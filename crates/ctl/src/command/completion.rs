@@ -33,7 +33,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if count != 1 {
         return Err(Exit::error(format!("accepts 1 arg(s), received {count}")));
     }
-    let shell = invocation.arg(0);
-    let unknown = || Exit::error(format!("invalid argument {shell:?} for \"etcdctl completion\""));
+    let (shell, name) = (invocation.arg(0), crate::program::full_name(&invocation.path));
+    let unknown = || Exit::error(format!("invalid argument {shell:?} for \"{name}\""));
     print(completion_script(&shell, "etcdctl").ok_or_else(unknown)?.as_bytes())
 }

@@ -1,7 +1,6 @@
 //! Implements `defrag`.
 
 use super::MAINTENANCE;
-use crate::cli::report::note;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::{ERROR, Exit};
@@ -43,7 +42,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         match result {
             Ok(_) => print(format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n").as_bytes())?,
             Err(e) => {
-                note(format_args!("Failed to defragment etcd member[{endpoint}]. took {took}. ({e})"));
+                let text = format!("Failed to defragment etcd member[{endpoint}]. took {took}. ({e})");
+                session.report_at(&endpoint, &e, &text);
                 failed = true;
             }
         }

@@ -62,15 +62,14 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Prints each leader and its proposals until an error occurs. [`Election::observe`] would omit the response headers,
 /// which the output formats print.
 async fn observe(client: &Client, format: Format, name: &[u8]) -> Result<(), Exit> {
-    let lost = || Exit::error("elect: observer lost");
     let print = |header, kv| show(format, &Output::Get(&RangeResponse { header, kvs: vec![kv], ..Default::default() }));
     loop {
-        let (header, leader) = wait_for_leader(client, name).await.ok_or_else(lost)?;
+        let (header, leader) = wait_for_leader(client, name).await?;
         let (key, start_revision) = (leader.key.clone(), header.map_or(0, |h| h.revision) + 1);
         let mut watcher = RawWatcher::new(client, WatchCreateRequest { key, start_revision, ..Default::default() });
         print(header, leader)?;
         loop {
-            let WatchResponse { header, events, .. } = next_events(&mut watcher).await.ok_or_else(lost)?;
+            let WatchResponse { header, events, .. } = next_events(&mut watcher).await?;
             let deleted = events.iter().position(|event| event.r#type() == EventType::Delete);
             // If the leader has already resigned, only its last proposal is printed.
             let proposals = deleted.map_or(&events[..], |end| &events[end.saturating_sub(1)..end]);
@@ -82,21 +81,21 @@ async fn observe(client: &Client, format: Format, name: &[u8]) -> Result<(), Exi
     }
 }
 
-/// Returns the oldest candidate's key, with a header at the revision where it was seen. Returns `None` on an error.
-async fn wait_for_leader(client: &Client, name: &[u8]) -> Option<(Option<ResponseHeader>, KeyValue)> {
+/// Returns the oldest candidate's key, with a header at the revision where it was seen.
+async fn wait_for_leader(client: &Client, name: &[u8]) -> Result<(Option<ResponseHeader>, KeyValue), Exit> {
     let (key, range_end) = rpc::prefix_range(&[name, b"/"].concat());
     let mut oldest = RangeRequest { key, range_end, limit: 1, ..Default::default() };
     oldest.set_sort_target(SortTarget::Create);
     oldest.set_sort_order(SortOrder::Ascend);
     let prefix = oldest.key.clone();
     let is_candidate = |kv: &KeyValue| is_waiter(&prefix, &kv.key);
-    let mut found: RangeResponse = rpc::paced(client, &oldest).await.ok()?;
+    let mut found: RangeResponse = rpc::paced(client, &oldest).await.map_err(lost)?;
     if !found.kvs.iter().all(is_candidate) {
-        found = rpc::paced(client, &RangeRequest { limit: 0, ..oldest.clone() }).await.ok()?;
+        found = rpc::paced(client, &RangeRequest { limit: 0, ..oldest.clone() }).await.map_err(lost)?;
     }
     let header = found.header;
     if let Some(leader) = found.kvs.into_iter().find(is_candidate) {
-        return Some((header, leader));
+        return Ok((header, leader));
     }
     let RangeRequest { key, range_end, .. } = oldest;
     let start_revision = header.map_or(0, |h| h.revision);
@@ -107,12 +106,19 @@ async fn wait_for_leader(client: &Client, name: &[u8]) -> Option<(Option<Respons
         let puts = events.into_iter().filter(|event| event.r#type() == EventType::Put);
         if let Some(leader) = puts.filter_map(|event| event.kv).find(is_candidate) {
             // The batch may extend to later revisions, which the caller must still watch.
-            return Some((header.map(|h| ResponseHeader { revision: leader.mod_revision, ..h }), leader));
+            return Ok((header.map(|h| ResponseHeader { revision: leader.mod_revision, ..h }), leader));
         }
     }
 }
 
-/// Returns the next response, or `None` if the watch has ended or failed.
-async fn next_events(watcher: &mut RawWatcher) -> Option<WatchResponse> {
-    rpc::next_response(watcher).await.ok()?.filter(|response| rpc::watch_error(response).is_none())
+/// Returns the next response. Fails if the watch has ended.
+async fn next_events(watcher: &mut RawWatcher) -> Result<WatchResponse, Exit> {
+    let response = rpc::next_response(watcher).await.map_err(lost)?.ok_or_else(|| lost("the watch ended"))?;
+    rpc::watch_error(&response).map_or(Ok(response), |reason| Err(lost(reason)))
+}
+
+/// Describes the end of an observation. etcdctl omits the cause.
+fn lost(cause: impl std::fmt::Display) -> Exit {
+    let cause = if crate::program::is_cetera() { format!(": {cause}") } else { String::new() };
+    Exit::error(format!("elect: observer lost{cause}"))
 }

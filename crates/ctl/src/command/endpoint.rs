@@ -1,9 +1,8 @@
 //! Implements `endpoint health`, `endpoint status` and `endpoint hashkv`.
 
 use super::{MAINTENANCE, alarm};
-use crate::cli::report::note;
 use crate::cli::{Command, Flag, Invocation};
-use crate::connect::{Session, rpc};
+use crate::connect::{Session, hint, rpc};
 use crate::exit::{ERROR, Exit};
 use crate::printer::{Health, Output};
 use cetera_etcd::{Client, Code};
@@ -51,7 +50,7 @@ fn health(invocation: &Invocation) -> Result<(), Exit> {
     let list = session.block_on(async {
         let mut tasks = tokio::task::JoinSet::new();
         for (client, endpoint) in checks {
-            tasks.spawn(check(client, endpoint));
+            tasks.spawn(check(client, session.hint_target(&endpoint), endpoint));
         }
         tasks.join_all().await
     });
@@ -63,13 +62,16 @@ fn health(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 /// Checks that a linearizable read succeeds and that the member has no alarm or other condition that fails `/health`.
-async fn check(client: Client, endpoint: String) -> Health {
+async fn check(client: Client, target: Option<hint::Target>, endpoint: String) -> Health {
     let start = Instant::now();
     let read = rpc::get(&client, "health").await;
     let took = format_duration(start.elapsed());
     let error = match read {
         // A read that is denied permission has still gone through consensus.
-        Err(e) if e.0.code != Code::PermissionDenied => e.to_string(),
+        Err(e) if e.0.code != Code::PermissionDenied => {
+            hint::blame_at(&e.0, target);
+            e.to_string()
+        }
         _ => alarms(&client).await,
     };
     let error = if error.is_empty() { condition(&client).await.unwrap_or_default().to_owned() } else { error };
@@ -112,7 +114,7 @@ fn hash_kv(invocation: &Invocation) -> Result<(), Exit> {
     let request = HashKvRequest { revision: invocation.flags.int("rev") };
     let (list, failed) = query_each(&session, invocation, &request, "hash")?;
     session.show(&Output::HashKv(&list))?;
-    failed.map_or(Ok(()), |e| Err(e.into()))
+    failed.map_or(Ok(()), |e| Err(if crate::program::is_cetera() { Exit::silent(ERROR) } else { e.into() }))
 }
 
 /// The responses with their endpoints, and the last error.
@@ -130,7 +132,7 @@ fn query_each<R: rpc::Request>(
         match session.call_with(&session.endpoint_client(&endpoint)?, request) {
             Ok(response) => list.push((endpoint, response)),
             Err(e) => {
-                note(format_args!("Failed to get the {what} of endpoint {endpoint} ({e})"));
+                session.report_at(&endpoint, &e, &format!("Failed to get the {what} of endpoint {endpoint} ({e})"));
                 failed = Some(e);
             }
         }

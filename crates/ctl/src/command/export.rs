@@ -127,6 +127,8 @@ fn explain(error: &rpc::Error, revision: i64, has_started: bool) -> String {
             "revision {revision} was compacted during the export; run it again, or use `snapshot save FILE` and export \
              with --snapshot FILE"
         )
+    } else if cause == Cause::Compacted && crate::program::is_cetera() {
+        format!("revision {revision} has been compacted ({error})")
     } else if cause == Cause::Compacted {
         format!(
             "revision {revision} has been compacted; export it from a snapshot with --snapshot FILE. To create one \

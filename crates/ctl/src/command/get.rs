@@ -45,7 +45,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         true => session.block_on(async {
             let streamed =
                 tokio::time::timeout(session.config.command_timeout, session.client.range_streamed_raw(&get)).await;
-            streamed.map_err(|_| rpc::Error::deadline_exceeded())?.map_err(rpc::Error)
+            streamed.map_err(|_| rpc::Error::deadline_exceeded())?.map_err(rpc::Error::from)
         })?,
         false => session.call(&get)?,
     };

@@ -5,7 +5,7 @@
 
 use super::UTILITY;
 use crate::cli::{Command, Flag, Invocation, Values, print};
-use crate::connect::{Session, rpc, tls, user_and_password};
+use crate::connect::{Session, hint, rpc, tls, unreachable, user_and_password};
 use crate::exit::Exit;
 use cetera_etcd::raw::RawWatcher;
 use cetera_etcd::{Client, Delete, Op, Put};
@@ -71,9 +71,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let user = user_and_password(flags.text("dest-user"), flags.text("dest-password"), "Destination Password: ")?;
     let session = Session::open(invocation)?;
     session.warn_without_server();
-    let destination = session.other_cluster_client(&String::from_utf8_lossy(destination), user, tls)?;
-    let mirror = Mirror::new(session.without_timeout(), destination.with_timeout(None), flags)?;
+    let (destination, target) = session.other_cluster_client(&String::from_utf8_lossy(destination), user, tls)?;
+    let mirror = Mirror::new(session.without_timeout(), destination.with_timeout(None), target.clone(), flags)?;
     session.block_on(async {
+        unreachable::warn_while_trying(&destination, session.config.dial_timeout, target).await;
         tokio::select! {
             ended = mirror.run() => ended,
             reported = mirror.report_progress() => reported,
@@ -84,6 +85,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 struct Mirror {
     source: Client,
     destination: Client,
+    /// The destination, as the subject of a hint.
+    target: Option<hint::Target>,
     prefix: Vec<u8>,
     /// Replaces `prefix` at the destination.
     new_prefix: Vec<u8>,
@@ -94,7 +97,7 @@ struct Mirror {
 }
 
 impl Mirror {
-    fn new(source: Client, destination: Client, flags: &Values) -> Result<Mirror, Exit> {
+    fn new(source: Client, destination: Client, target: Option<hint::Target>, flags: &Values) -> Result<Mirror, Exit> {
         let (prefix, new_prefix) = (flags.text("prefix"), flags.text("dest-prefix"));
         let no_prefix = flags.bool("no-dest-prefix");
         if no_prefix && !new_prefix.is_empty() {
@@ -107,12 +110,17 @@ impl Mirror {
         Ok(Mirror {
             source,
             destination,
+            target,
             prefix: prefix.into(),
             new_prefix: if keep_prefix { prefix } else { new_prefix }.into(),
             first_revision,
             max_ops: usize::try_from(flags.int("max-txn-ops")).unwrap_or(0).max(1),
             total: Cell::new(0),
         })
+    }
+
+    async fn write<R: rpc::Request>(&self, request: &R) -> Result<R::Response, rpc::Error> {
+        rpc::paced(&self.destination, request).await.inspect_err(|error| hint::blame_at(&error.0, self.target.clone()))
     }
 
     async fn report_progress(&self) -> Result<(), Exit> {
@@ -138,7 +146,7 @@ impl Mirror {
             for ops in self.transactions(&response.events) {
                 let count = ops.len() as i64;
                 let success = ops.into_iter().map(RequestOp::from).collect();
-                rpc::paced(&self.destination, &TxnRequest { success, ..Default::default() }).await?;
+                self.write(&TxnRequest { success, ..Default::default() }).await?;
                 self.total.set(self.total.get() + count);
             }
         }
@@ -159,7 +167,7 @@ impl Mirror {
             let last = response.kvs.last().map(|kv| kv.key.clone());
             for kv in response.kvs {
                 let put = PutRequest { key: self.renamed(&kv.key).into(), value: kv.value, ..Default::default() };
-                rpc::paced(&self.destination, &put).await?;
+                self.write(&put).await?;
                 self.total.set(self.total.get() + 1);
             }
             match last {

@@ -2,7 +2,7 @@
 
 use super::MAINTENANCE;
 use crate::cli::{Command, Invocation};
-use crate::connect::Session;
+use crate::connect::{Session, hint};
 use crate::exit::Exit;
 use crate::printer::Output;
 use cetera_formats as go;
@@ -26,5 +26,5 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         }
     }
     let all = session.endpoints.join(" ");
-    Err(Exit::bad_args(format!("no leader endpoint given at [{all}]")))
+    Err(hint::needs_leader(Exit::bad_args(format!("no leader endpoint given at [{all}]"))))
 }

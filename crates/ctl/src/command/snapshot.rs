@@ -3,7 +3,7 @@
 use super::MAINTENANCE;
 use super::progress::Progress;
 use crate::cli::{Command, Invocation, print};
-use crate::connect::{Session, rpc};
+use crate::connect::{Session, hint, rpc};
 use crate::exit::{Exit, INTERRUPTED};
 use crate::log;
 use crate::printer::bytes_text;
@@ -79,7 +79,7 @@ fn download(invocation: &Invocation, path: &Path, destination: &Destination) -> 
     let [endpoint] = &session.endpoints[..] else {
         let all = session.endpoints.join(" ");
         let text = format!("snapshot must be requested to one selected node, not multiple [{all}]");
-        return Err(Exit::new(INTERRUPTED, text));
+        return Err(hint::needs_one_endpoint(Exit::new(INTERRUPTED, text), &session.endpoints[0]));
     };
     let wait = session.config.dial_timeout.min(session.explicit_timeout.unwrap_or(std::time::Duration::MAX));
     if let Some(error) = session.connection_error(wait) {
@@ -155,12 +155,12 @@ async fn fetch(session: &Session, endpoint: &str, path: &Path) -> Result<String,
     let member = client.map_err(Exit::bad_args)?.with_timeout(None).member_at(endpoint).map_err(failed)?;
     let opened = member.snapshot().await;
     if !matches!(opened, Err(cetera_etcd::Error::Unreachable { .. })) {
-        log::line("info", Some("client"), "opened snapshot stream; downloading", &[]);
+        log::step("info", Some("client"), "opened snapshot stream; downloading", &[]);
     }
     let snapshot = opened.map_err(|error| {
         let status = rpc::Error::from(error.clone()).status_text();
         let message = "failed to receive from snapshot stream; closing";
-        log::line("warn", Some("client"), message, &[("error", text(&status))]);
+        log::step("warn", Some("client"), message, &[("error", text(&status))]);
         failed(error)
     })?;
     info("fetching snapshot", &[("endpoint", text(endpoint))]);
@@ -170,7 +170,7 @@ async fn fetch(session: &Session, endpoint: &str, path: &Path) -> Result<String,
     let saved = snapshot.save_with(path, |snapshot| progress.show(snapshot.received(), snapshot.size(), &size)).await;
     drop(progress);
     saved.map_err(failed)?;
-    log::line("info", Some("client"), "completed snapshot read; closing", &[]);
+    log::step("info", Some("client"), "completed snapshot read; closing", &[]);
     let fields = [
         ("endpoint", text(endpoint)),
         ("size", text(&size)),
@@ -182,15 +182,19 @@ async fn fetch(session: &Session, endpoint: &str, path: &Path) -> Result<String,
     Ok(version)
 }
 
-/// Converts a download error. As in etcdctl, server errors include their status code.
+/// Converts a download error. Under the name `etcdctl`, server errors include their status code.
 fn failed(error: cetera_etcd::Error) -> Exit {
-    let status = Status::from(error.clone());
-    let text = if status.is_etcd() { rpc::Error(status).status_text() } else { error.to_string() };
+    let failure = rpc::Error::from(Status::from(error.clone()));
+    let text = match failure.0.is_etcd() {
+        true if crate::program::is_cetera() => failure.to_string(),
+        true => failure.status_text(),
+        false => error.to_string(),
+    };
     Exit::new(INTERRUPTED, text)
 }
 
 fn info(message: &str, fields: &[(&str, String)]) {
-    log::line("info", None, message, fields);
+    log::step("info", None, message, fields);
 }
 
 fn text(value: &str) -> String {

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::MAINTENANCE;
 use crate::cli::report::json_line;
 use crate::cli::{Command, Flag, Invocation, print};
-use crate::connect::{Session, http, rpc};
+use crate::connect::{Session, hint, http, rpc};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 
 pub(super) const COMMAND: Command = Command {
@@ -65,7 +65,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let mut status = loop {
         let status = session.block_on(find(&session));
         if status.as_ref().is_ok_and(passes) || started.elapsed() >= invocation.flags.duration("wait") {
-            break status.map_err(|error| Exit::new(BAD_CONNECTION, error))?;
+            break status.map_err(|error| {
+                hint::blame(Some(&cetera_etcd::Error::Unreachable { cause: error.clone() }.into()));
+                Exit::new(BAD_CONNECTION, error)
+            })?;
         }
         std::thread::sleep(RETRY);
     };

@@ -8,10 +8,11 @@ use super::KEY_VALUE;
 use crate::argify::argify;
 use crate::cli::report::note;
 use crate::cli::{Command, Flag, Invocation, Values, parse_line, warn_ignored};
-use crate::connect::{Session, rpc};
+use crate::connect::{Session, hint, rpc, unreachable};
 use crate::exit::{Exit, INTERRUPTED, INVALID_INPUT};
 use crate::input;
 use crate::job::signals::{Signals, exit_by};
+use crate::program::is_cetera;
 use cetera_etcd::raw::RawWatcher;
 use cetera_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest};
 use handler::Handler;
@@ -67,7 +68,12 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let session = Session::open(invocation)?;
     let watch = request(&words.watch, flags).map_err(Exit::bad_args)?;
-    let handler = Handler { format: session.format, command: words.command, inherits_stdin: flags.bool("stdin") };
+    let handler = Handler {
+        format: session.format,
+        command: words.command,
+        inherits_stdin: flags.bool("stdin"),
+        fails_if_canceled: is_cetera(),
+    };
     let (_, no_progress) = mpsc::channel(1);
     until_ended(&session, async |_| follow(&session, watch, no_progress, flags, handler)?.await)?;
     Err(Exit::new(INTERRUPTED, "watch is canceled by the server"))
@@ -96,7 +102,9 @@ fn reject_stdin(flags: &Values) -> Result<(), String> {
 /// otherwise look like an idle one.
 async fn warn_if_unreachable(session: &Session) -> Infallible {
     let client = session.client.with_timeout(Some(session.config.dial_timeout).filter(|limit| !limit.is_zero()));
-    if let Err(error) = rpc::call(&client, &MemberListRequest { linearizable: false }).await {
+    if is_cetera() {
+        unreachable::warn_while_trying(&client, session.config.dial_timeout, hint::target()).await;
+    } else if let Err(error) = rpc::call(&client, &MemberListRequest { linearizable: false }).await {
         let cause = if error.0.unreachable { error.0.message } else { error.to_string() };
         note(format_args!("no response from {} yet: {cause}; still trying", session.endpoints.join(", ")));
     }
@@ -188,7 +196,12 @@ async fn interactive(
                     Ok(watch) => {
                         let (sender, progress) = mpsc::channel(PROGRESS_QUEUE);
                         progress_senders.push(sender);
-                        let handler = Handler { format: session.format, command, inherits_stdin: false };
+                        let handler = Handler {
+                            format: session.format,
+                            command,
+                            inherits_stdin: false,
+                            fails_if_canceled: false,
+                        };
                         let flags = if call.flags.changed("max-pending-bytes") { &call.flags } else { flags };
                         watches.spawn(follow(session, watch, progress, flags, handler)?);
                     }

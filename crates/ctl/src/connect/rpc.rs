@@ -2,7 +2,7 @@
 //!
 //! The commands bypass the client's typed API because the output formats print every field of the wire messages.
 
-use super::unreachable;
+use super::{hint, unreachable};
 use crate::exit::Exit;
 use crate::log;
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use cetera_proto::etcdserverpb::{self as pb, WatchResponse};
 use cetera_proto::services::MethodId;
 use prost::Message;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The first and the longest pause after a rate limit. The lowest rate allows a request every second.
@@ -158,7 +159,10 @@ pub(crate) async fn next_response(watcher: &mut RawWatcher) -> Result<Option<Wat
 /// Returns the reason if this response ends its watch (clientv3 `WatchResponse.Err`).
 pub(crate) fn watch_error(response: &WatchResponse) -> Option<String> {
     if response.compact_revision != 0 {
-        return Some(Cause::Compacted.message().to_string());
+        return Some(Error::from(Status::new(Code::OutOfRange, Cause::Compacted.message())).0.message);
+    }
+    if response.canceled {
+        hint::remember(&Status::new(Code::FailedPrecondition, &response.cancel_reason));
     }
     response.canceled.then(|| match response.cancel_reason.as_str() {
         "" => Cause::FutureRevision.message().to_string(),
@@ -167,7 +171,7 @@ pub(crate) fn watch_error(response: &WatchResponse) -> Option<String> {
     })
 }
 
-/// A failed RPC, displayed as Go's clientv3 displays it.
+/// A failed RPC, displayed as Go's clientv3 displays it. Create it with `From`, which records it for a [`hint`].
 #[derive(Clone, Debug)]
 pub(crate) struct Error(pub(crate) Status);
 
@@ -200,13 +204,14 @@ impl fmt::Display for Error {
 
 impl From<Status> for Error {
     fn from(status: Status) -> Error {
+        hint::remember(&status);
         Error(status)
     }
 }
 
 impl From<cetera_etcd::Error> for Error {
     fn from(error: cetera_etcd::Error) -> Error {
-        Error(error.into())
+        Status::from(error).into()
     }
 }
 
@@ -223,6 +228,13 @@ pub(crate) fn concurrency_error(error: cetera_etcd::Error) -> Exit {
         cetera_etcd::Error::NotElected => Exit::error("election: not leader"),
         error => Error::from(error).into(),
     }
+}
+
+static LOGS_ATTEMPTS: AtomicBool = AtomicBool::new(false);
+
+/// Makes `cetera` log failed attempts, as `etcdctl` always does.
+pub(super) fn log_attempts() {
+    LOGS_ATTEMPTS.store(true, Ordering::Relaxed);
 }
 
 tokio::task_local! {
@@ -252,7 +264,8 @@ pub(super) fn on_failed_attempt(failed: &FailedAttempt<'_>) {
 /// Logs the warning that clientv3 logs for every failed attempt.
 pub(super) fn log_failed_attempt(endpoint: &str, method: &str, attempt: u32, error: &Error) {
     let is_paced = PACED.try_with(|()| error.0.reason() == Cause::RateLimited).unwrap_or(false);
-    if is_paced || QUIET.try_with(|()| ()).is_ok() || (error.0.unreachable && crate::program::is_cetera()) {
+    let is_unwanted = crate::program::is_cetera() && (error.0.unreachable || !LOGS_ATTEMPTS.load(Ordering::Relaxed));
+    if is_paced || QUIET.try_with(|()| ()).is_ok() || is_unwanted {
         return;
     }
     let text = |s: &str| go::json_string(s.as_bytes());

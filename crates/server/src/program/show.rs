@@ -8,6 +8,7 @@ use crate::kubernetes::Pod;
 use crate::member::preflight;
 use cetera_config::flags::{self, Effect, Origin, Values};
 use cetera_config::log_note;
+use cetera_log as log;
 
 const USAGE: &str = "Usage:
 
@@ -19,7 +20,8 @@ const USAGE: &str = "Usage:
 /// Runs `cetera config` and returns the exit code.
 pub fn main(arguments: &[OsString]) -> i32 {
     match arguments.first().and_then(|word| word.to_str()) {
-        Some("show") => {}
+        // Warnings about the settings are plain text. Opening stderr cannot fail.
+        Some("show") => drop(log::configure(log::Level::Info, log::Format::Terminal, &["stderr".to_owned()], None)),
         Some("-h" | "--help" | "help") => {
             print(USAGE);
             return 0;

@@ -7,7 +7,7 @@ use super::is_called_etcd;
 use cetera_config::{Config, Url, VERSION};
 use cetera_log::{self as log, Format, Level};
 
-/// The end of `cetera --help`. The binary prints its commands first, and both parts must fit in 24 lines of 80 columns.
+/// The end of `cetera --help`. The binary prints its commands first.
 pub(super) const HELP: &str = "\
 Common server flags:
   --name NAME                     Name of this member
@@ -29,7 +29,7 @@ const AWAITED_MESSAGES: &[&str] = &[
 
 /// Returns whether a person is likely to read standard error. Under etcd's name, the output never depends on where it
 /// goes, because supervisors and test frameworks run etcd on a pseudo-terminal and parse its log.
-pub(super) fn is_interactive() -> bool {
+fn is_interactive() -> bool {
     !is_called_etcd() && std::io::stderr().is_terminal()
 }
 

@@ -24,6 +24,8 @@ pub(super) struct Handler {
     /// Empty if the changes are only printed.
     pub(super) command: Vec<Vec<u8>>,
     pub(super) inherits_stdin: bool,
+    /// Whether the reason for a cancellation is the error of the command, instead of a separate line.
+    pub(super) fails_if_canceled: bool,
 }
 
 impl Handler {
@@ -52,8 +54,9 @@ impl Handler {
         let first = match backlog.next().await {
             Ok(response) => response,
             Err(End::Canceled) => return Ok(None),
+            Err(End::Failed(error)) if self.fails_if_canceled => return Err(Exit::new(INTERRUPTED, canceled(error))),
             Err(End::Failed(error)) => {
-                writeln!(stderr(), "watch was canceled ({error})")?;
+                writeln!(stderr(), "{}", canceled(error))?;
                 return Ok(None);
             }
             Err(End::Overflow(text)) => return Err(Exit::new(INTERRUPTED, text)),
@@ -67,8 +70,8 @@ impl Handler {
             batch.push(response);
         }
         let batch: Arc<[WatchResponse]> = batch.into();
-        let (format, printed) = (self.format, Arc::clone(&batch));
-        in_background(move || printed.iter().try_for_each(|response| print_response(response, format))).await?;
+        let (format, fails, printed) = (self.format, self.fails_if_canceled, Arc::clone(&batch));
+        in_background(move || printed.iter().try_for_each(|response| print_response(response, format, fails))).await?;
         Ok(Some(batch))
     }
 
@@ -95,14 +98,22 @@ impl Handler {
     }
 }
 
-fn print_response(response: &WatchResponse, format: Format) -> Result<(), Exit> {
+fn print_response(response: &WatchResponse, format: Format, fails_if_canceled: bool) -> Result<(), Exit> {
     // Keeps the lines of a response together when several watches print.
     let _stdout = std::io::stdout().lock();
     if let Some(reason) = rpc::watch_error(response) {
-        writeln!(stderr(), "watch was canceled ({reason})")?;
+        if fails_if_canceled {
+            show(format, &Output::Watch(response))?;
+            return Err(Exit::new(INTERRUPTED, canceled(reason)));
+        }
+        writeln!(stderr(), "{}", canceled(reason))?;
     } else if response.events.is_empty() && !response.created {
         let revision = response.header.map_or(0, |h| h.revision);
         print(format!("progress notify: {revision}\n").as_bytes())?;
     }
     show(format, &Output::Watch(response))
+}
+
+fn canceled(reason: impl std::fmt::Display) -> String {
+    format!("watch was canceled ({reason})")
 }
