@@ -4,6 +4,8 @@
 
 #![deny(unsafe_code)]
 
+#[allow(unsafe_code)]
+mod allocator;
 mod commands;
 mod completion;
 mod dev;
@@ -15,16 +17,8 @@ mod usage;
 use std::ffi::OsString;
 use std::path::Path;
 
-/// The server constantly frees small buffers on a different thread than the one that allocated them.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-// SAFETY: the declaration matches `mimalloc.h`, and any thread may call the function at any time.
-#[allow(unsafe_code)]
-unsafe extern "C" {
-    /// Returns free memory to the operating system. The `mimalloc` crate does not expose it.
-    safe fn mi_collect(force: bool);
-}
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 /// Runs before the allocator's own constructor, which would otherwise fault in two huge pages.
 // SAFETY: the section holds pointers to C functions. This one makes two system calls and needs no runtime.
@@ -37,7 +31,7 @@ static DISABLE_HUGE_PAGES: extern "C" fn() = cetera_server::memory::pages::disab
 fn main() {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     name_service::use_built_in_sources();
-    cetera_server::memory::set_purge(|force| mi_collect(force));
+    cetera_server::memory::set_purge(|force| allocator::mi_collect(force));
     cetera_proxy::grpc::set_default_memory_limit(cetera_server::memory::cgroup_limit);
     cetera_config::set_commit(env!("CETERA_COMMIT"));
     let mut args: Vec<OsString> = std::env::args_os().collect();

@@ -276,6 +276,7 @@ impl Member {
     ) -> Result<Option<i32>, String> {
         let (mut removed, mut is_published) = (None::<Instant>, false);
         let mut fast_forward = FastForward::new(&self.config);
+        let creates_root = !self.config.flags.text("root-password-file").is_empty();
         let is_terminal = self.config.log_format == log::Format::Terminal;
         loop {
             let poll = match self.clients.is_empty() && self.running.handle.published().is_alone && removed.is_none() {
@@ -305,7 +306,7 @@ impl Member {
             let published = self.running.handle.published();
             observe(self, &published);
             // Such a member may never become ready, but it must serve health checks and status requests.
-            let awaits_auth = !published.auth.is_enabled() && !self.config.flags.text("root-password-file").is_empty();
+            let awaits_auth = !published.auth.is_enabled() && creates_root;
             let lacks_space = published.serves_unpublished() && self.place.as_ref().is_none_or(Place::is_confirmed);
             if !awaits_auth && (lacks_space || published.history.isolated || published.migrating && published.fenced) {
                 self.listen();

@@ -321,8 +321,8 @@ impl RevLog {
 
     fn flush_chunk(&mut self, at: usize) -> Result<(), LogError> {
         let id = self.pending.chunks[at].segment;
-        let name = segment::file_name(id);
         if let (Some(length), None) = (self.pending.chunks[at].create, &self.pending.chunks[at].file) {
+            let name = segment::file_name(id);
             let path = self.dir.join(&name);
             let file: Arc<dyn File> = match &mut self.deferred {
                 Some(files) => {
@@ -343,7 +343,7 @@ impl RevLog {
             (None, Some(file)) => file.write_at(&[&segment::header(id), bytes], 0),
             (None, None) => unreachable!("pending chunk has no segment file"),
         }
-        .map_err(LogError::io(&name, "write"))?;
+        .map_err(|error| LogError::io(&segment::file_name(id), "write")(error))?;
 
         let chunk = &mut self.pending.chunks[at];
         let sparse = std::mem::take(&mut chunk.sparse);

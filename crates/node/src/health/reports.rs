@@ -3,6 +3,7 @@
 //! Members report hashes at indexes that they are likely to have in common: the last few multiples of several powers of
 //! two, plus the current applied index, which matches when the cluster is idle.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cetera_bugs::{Bug, is_injected};
@@ -204,10 +205,8 @@ impl Reports {
             };
             let me = voters.contains(&member_id).then_some(sum);
             let sums: Vec<u64> = others.filter_map(|(_, report)| at_own(report)).chain(me).collect();
-            Some(((own.index, own.finished), sum, sums))
+            Some((sum, sums))
         };
-        let comparisons: Vec<_> = self.own_states().filter_map(compare_at).collect();
-        let agreed = comparisons.iter().filter(|(_, own, sums)| agree(sums, *own)).map(|(at, ..)| *at).max();
         let verdict = |own: u64, sums: &[u64]| {
             if sums.iter().any(|sum| agree(sums, *sum)) {
                 Verdict::Faulty
@@ -217,8 +216,13 @@ impl Reports {
                 Verdict::Equal
             }
         };
-        let open = comparisons.iter().filter(|(at, ..)| agreed.is_none_or(|agreed| *at > agreed));
-        open.map(|(_, own, sums)| verdict(*own, sums)).max().unwrap_or(Verdict::Equal)
+        let position = |state: &&StateAt| Reverse((state.index, state.finished));
+        let mut states: Vec<_> = self.own_states().collect();
+        states.sort_unstable_by_key(position);
+        let comparisons = |same: &[&StateAt]| same.iter().copied().filter_map(compare_at).collect::<Vec<_>>();
+        let newest_first = states.chunk_by(|a, b| position(a) == position(b)).map(comparisons);
+        let open = newest_first.take_while(|same| !same.iter().any(|(own, sums)| agree(sums, *own)));
+        open.flatten().map(|(own, sums)| verdict(own, &sums)).max().unwrap_or(Verdict::Equal)
     }
 
     fn own_states(&self) -> impl Iterator<Item = &StateAt> {
