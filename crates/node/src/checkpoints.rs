@@ -36,6 +36,8 @@ const RECLAIM_BYTES_PER_SECOND: u64 = 2 << 20;
 /// Each member's interval is shorter than the previous member's by this part, in groups of [`STAGGERED_MEMBERS`].
 const STAGGER_DIVISOR: u64 = 64;
 const STAGGERED_MEMBERS: usize = 8;
+/// The corresponding delay of a checkpoint that follows a rewrite.
+const STAGGER_MS: u64 = 250;
 
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
@@ -271,7 +273,8 @@ impl Checkpoints {
     }
 
     /// Records that the rewritten segments are durable. Returns false if the state was replaced in the meantime.
-    pub(crate) fn rewritten(&mut self) -> bool {
+    pub(crate) fn rewritten(&mut self, now_ms: u64) -> bool {
+        self.reclaim_ms = self.reclaim_ms.max(now_ms + self.rank * STAGGER_MS);
         std::mem::replace(&mut self.rewrite, Rewrite::Idle) != Rewrite::Stale
     }
 

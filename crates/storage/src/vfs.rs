@@ -191,7 +191,7 @@ pub trait File: Send + Sync {
     /// go, so that their final sync does not saturate the disk and delay syncs of the write-ahead log. May block or do
     /// nothing.
     fn write_out(&self, _offset: u64, _len: u64) {}
-    /// Like [`File::write_out`], but does not wait. This is for bytes that already arrive at the pace of the log.
+    /// Like [`File::write_out`], but only starts the writes. This is for bytes that already arrive at the pace of the log.
     fn write_behind(&self, _offset: u64, _len: u64) {}
     /// Makes the contents written so far, and the length, durable.
     fn sync_data(&self) -> io::Result<()>;

@@ -167,7 +167,7 @@ impl Node {
                 self.release_log(effects);
             }
             JobDone::Rewrite(done) => {
-                if self.checkpoints.rewritten() {
+                if self.checkpoints.rewritten(self.now_ms) {
                     self.state.store_mut().install_rewrite(*done);
                 }
             }

@@ -29,7 +29,7 @@ pub struct LogSpace {
     pub(super) is_waiting: AtomicBool,
     /// The volume is full or nearly full.
     pub(super) is_volume_low: AtomicBool,
-    /// See [`LogSpace::is_tight`].
+    /// One of the volumes has little spare space.
     pub(super) is_tight: AtomicBool,
     /// A release removes the spare segments that take the log beyond this many files.
     pub(super) files_max: AtomicU64,
@@ -91,9 +91,9 @@ impl LogSpace {
         !(self.is_full() || self.is_waiting.load(Ordering::Acquire) || self.is_volume_low.load(Ordering::Acquire))
     }
 
-    /// Returns whether space is so short that background work, which frees it, must not be slowed.
-    pub fn is_tight(&self) -> bool {
-        self.is_tight.load(Ordering::Acquire)
+    /// Returns whether background work must not be slowed, because the log needs its next segment or free space soon.
+    pub fn is_urgent(&self) -> bool {
+        self.is_tight.load(Ordering::Acquire) || self.is_short() && self.next.load(Ordering::Acquire) == 0
     }
 
     /// Returns whether the next segment is needed soon.

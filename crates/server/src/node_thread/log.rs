@@ -259,7 +259,7 @@ impl Log {
             (written_at, seal_due_ms) = (Instant::now(), writer.seal_due_ms());
             let left: u64 = writes.iter().map(write_bytes).sum();
             self.space.done(bytes - left);
-            DISK.logged(written_at, bytes, self.space.is_tight());
+            DISK.logged(written_at, bytes, self.space.is_urgent());
             METRICS.wal_written((bytes - left).saturating_sub(writer.saved_bytes() - saved));
             let was_full = std::mem::replace(&mut full, !writes.is_empty());
             if full {

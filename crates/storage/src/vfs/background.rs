@@ -16,7 +16,7 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-pub use super::writeback::write_out;
+pub use super::writeback::{is_on_local_disk, write_out};
 
 /// The smallest piece. A disk writes it in about a millisecond.
 pub(crate) const PIECE_BYTES: u64 = 256 << 10;
@@ -146,10 +146,14 @@ impl Disk {
             return;
         }
         let mut now = began;
-        while now < began + WAIT_MAX && self.state().sync_began.is_some_and(|sync| now - sync > CONGESTED_AFTER) {
+        while now < began + WAIT_MAX && self.is_congested(now) {
             now = sleep();
         }
         works_until.set(now + (now - began) * WORK_PER_WAIT);
+    }
+
+    pub(super) fn is_congested(&self, now: Instant) -> bool {
+        self.state().sync_began.is_some_and(|sync| now - sync > CONGESTED_AFTER)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -5,10 +5,11 @@ use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{OnceLock, mpsc};
 use std::thread;
+use std::time::Instant;
 
 use memmap2::MmapRaw;
 
-use super::background::{Activity, DISK};
+use super::background::{Activity, DISK, is_on_local_disk};
 
 /// Maximum number of files that wait to be closed. It covers the release of the longest write-ahead log.
 const FILES_MAX: usize = 4_096;
@@ -30,14 +31,18 @@ pub(super) fn close_later(file: File, maps: Vec<MmapRaw>) {
 
 fn close((file, maps): Closing) {
     drop(maps);
-    let _removal = file.metadata().ok().filter(|metadata| metadata.nlink() == 0).map(|metadata| {
-        let removal = DISK.begin(Activity::FileRemoval);
-        if DISK.is_pacing() {
-            shrink(&file, metadata.len());
-        }
-        removal
-    });
-    drop(file);
+    let Some(metadata) = file.metadata().ok().filter(|metadata| metadata.nlink() == 0) else { return };
+    let removal = DISK.begin(Activity::FileRemoval);
+    if DISK.is_pacing() && is_on_local_disk(&file) {
+        shrink(&file, metadata.len());
+    }
+    let began = Instant::now();
+    drop((file, removal));
+    // A file that could not be shrunk is one large piece.
+    if DISK.is_pacing() {
+        thread::sleep(began.elapsed());
+        DISK.yield_to_log();
+    }
 }
 
 /// Frees an unlinked file in pieces, unless someone still reads it. After a failure, closing it frees the rest.

@@ -1,6 +1,7 @@
 //! Writes a file's dirty pages to the disk ahead of its sync. Only Linux can; elsewhere, the sync does all the work.
 
 use std::ops::Range;
+use std::time::Instant;
 use std::{fs, io};
 
 use super::background::DISK;
@@ -13,9 +14,17 @@ pub fn write_out(file: &fs::File, bytes: Range<u64>) -> io::Result<()> {
     DISK.pace(bytes, |piece| write_back(file, piece, true))
 }
 
-/// Starts writing back `bytes`, unless no sync of the log needs protection from a later burst.
+/// Returns whether the file is on ext4, XFS or btrfs. Small requests are cheap there, unlike on a file server, and a
+/// crash never undoes an unlink while it keeps a later truncation.
+pub fn is_on_local_disk(file: &fs::File) -> bool {
+    const TYPES: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+    cfg!(target_os = "linux") && rustix::fs::fstatfs(file).is_ok_and(|it| TYPES.contains(&(it.f_type as _)))
+}
+
+/// Starts writing back `bytes`, to spare the log a later burst. On a congested disk, even that would block.
 pub(super) fn write_behind(file: &fs::File, bytes: Range<u64>) -> io::Result<()> {
-    if !bytes.is_empty() && DISK.is_pacing() { write_back(file, bytes, false) } else { Ok(()) }
+    let is_due = !bytes.is_empty() && DISK.is_pacing() && !DISK.is_congested(Instant::now());
+    if is_due { write_back(file, bytes, false) } else { Ok(()) }
 }
 
 #[cfg(target_os = "linux")]

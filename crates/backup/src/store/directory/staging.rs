@@ -2,14 +2,14 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use cetera_archive::layout;
 use cetera_archive::store::StoreErrorKind;
-use cetera_storage::vfs::background::write_out;
+use cetera_storage::vfs::background::{is_on_local_disk, write_out};
 
 use super::root::{Root, create_dirs, share, staging_name, sync_parent};
 use crate::store::{Mode, failure::Failure};
@@ -64,11 +64,13 @@ impl Staged {
         Ok(self)
     }
 
-    /// Paces the last `bytes` on a block device, which the log may share. A file server is faster with large writes.
+    /// Paces the last `bytes` on a local disk, which the log may share.
     fn write_out(&self, bytes: u64) -> io::Result<()> {
-        let metadata = self.file.metadata()?;
-        let (is_local, end) = (libc::major(metadata.dev() as _) != 0, metadata.len());
-        if is_local { write_out(&self.file, end.saturating_sub(bytes)..end) } else { Ok(()) }
+        if !is_on_local_disk(&self.file) {
+            return Ok(());
+        }
+        let end = self.file.metadata()?.len();
+        write_out(&self.file, end.saturating_sub(bytes)..end)
     }
 
     pub(super) fn publish(self, mode: Mode) -> Result<(), Failure> {
