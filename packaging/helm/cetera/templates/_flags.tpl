@@ -11,7 +11,7 @@ advertise-client-urls: {{ $client }}://$(POD_NAME).{{ include "cetera.domain" . 
 initial-advertise-peer-urls: {{ $peer }}://$(POD_NAME).{{ include "cetera.domain" . }}:2380
 initial-cluster-state: auto
 initial-cluster-token: {{ include "cetera.host" . }}
-console: {{ quote .Values.console }}
+console: {{ default "off" .Values.console | quote }}
 {{- if .Values.tls.peer.enabled }}
 peer-cert-file: /etc/cetera/peer/tls.crt
 peer-key-file: /etc/cetera/peer/tls.key
