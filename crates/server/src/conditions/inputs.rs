@@ -48,6 +48,11 @@ pub(super) fn read_config(path: &Path) -> Result<Config, String> {
     match Config::read(&["--config-file".into(), path.into()], std::iter::empty(), &mut Vec::new()) {
         Ok(config) => {
             ports(&config).try_for_each(Settings::validate)?;
+            crate::backup::Seed::read(&config)?;
+            #[cfg(feature = "backup")]
+            if let Some(backup) = &config.backup {
+                cetera_backup::Location::parse(&backup.url).map_err(|error| format!("--backup-url: {error}"))?;
+            }
             Ok(config)
         }
         Err(Stop::Failure(error) | Stop::Usage(error)) => Err(error),
