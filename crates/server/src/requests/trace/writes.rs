@@ -11,6 +11,9 @@ use cetera_node::Node;
 use cetera_node::event::{Effects, Event, Reply, Ticket};
 use prost::Message;
 
+/// Each step visits the waiting calls, so any beyond this many get no phases.
+const WAITING_MAX: usize = 1_024;
+
 #[derive(Default)]
 pub(crate) struct Writes {
     /// Whether any call is being followed. The inbox's lock orders this before the call's proposal.
@@ -126,7 +129,7 @@ impl Writes {
 impl State {
     /// Starts a call's phases. If the services retry a write, its earlier attempts count as waiting.
     fn arrive(&mut self, ticket: Ticket, id: u64) {
-        let Some(call) = self.calls.get_mut(&ticket) else { return };
+        let Some(call) = self.calls.get_mut(&ticket).filter(|_| self.waiting.len() < WAITING_MAX) else { return };
         let progress = Progress { id, arrived: Instant::now(), proposed: None, committed: None, applied: None };
         if let Some(earlier) = call.replace(progress) {
             self.forget(earlier.id);
