@@ -13,10 +13,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 240
     # The package test installs the server in Debian 12, so it must not link to a newer glibc. The tests mount file
-    # systems, which needs privileges.
+    # systems, which needs privileges, and the counts step keeps its data in /dev/shm.
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --shm-size=2g
     steps:
       - uses: actions/checkout@v4
         with:
@@ -34,4 +34,4 @@ jobs:
       # The kubelet step needs cgroup v1, which hosted runners lack.
       - run: >-
           ./scripts/test --weekly etcd-3.6 s3 compat libraries install kubernetes apiserver console-schema package
-          release chart dashboard site file-systems arm64 windows macos
+          release chart dashboard site file-systems arm64 windows macos counts

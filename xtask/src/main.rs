@@ -60,7 +60,7 @@ cargo xtask COMMAND
   sim --runbooks        Simulate restores, replacements and operator mistakes (--seed, --count, --trace)
   soak --minutes M      Simulate clusters of 1, 3 and 5 members; results go to target/sim-evidence.jsonl
   bench --sustained|--single|--cluster|--large-values|--slow-disk|--sites|--kubernetes|--apiserver|--footprint
-        |--everyday|--scale|--overload|--backup|--store|--capacity [--smoke] [--peer PATH] [--previous PATH]
+        |--everyday|--scale|--overload|--backup|--store|--capacity|--counts [--smoke] [--peer PATH] [--previous PATH]
                         Run a benchmark; --help lists its options
   upstream [common|e2e|robustness] [--server PATH] [--ci] [--jobs N] [TEST]...
                         Run etcd's own test suites against the release build, or the subset for CI
@@ -183,12 +183,13 @@ const SIM: [&str; 10] = ["run", "--profile", "sim", "--quiet", "--locked", "-p",
 /// The conda-forge packages with the API server, the controllers and kubectl.
 const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
 
-/// Runs a benchmark. Unless `rest` names a server, it uses the optimized build, or the release build for a smoke run.
+/// Runs a benchmark. Unless `rest` names a server, it uses the optimized build, or the release build for a smoke run
+/// and for `--counts`.
 fn bench(rest: &[String]) -> Result {
     let has = |flag| rest.iter().any(|arg| arg.split('=').next() == Some(flag));
     let mut rest = rest.to_vec();
     if !rest.is_empty() && !has("--server") && !has("--help") {
-        let server = if has("--smoke") { shell::server()? } else { dist::server()? };
+        let server = if has("--smoke") || has("--counts") { shell::server()? } else { dist::server()? };
         rest.extend(["--server".to_owned(), server]);
     }
     if has("--apiserver") && !has("--kube-apiserver") && !has("--help") {

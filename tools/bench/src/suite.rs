@@ -242,6 +242,7 @@ mod tests {
         check::<overload::Overload>();
         check::<backup::Backup>();
         check::<store::Store>();
+        check::<crate::counts::Counts>();
     }
 
     #[test]

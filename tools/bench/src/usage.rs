@@ -37,7 +37,8 @@ impl Usage {
     }
 }
 
-fn field(pid: u32, file: &str, name: &str) -> Result<u64, String> {
+/// Reads a number from a file in the process's `/proc` directory.
+pub(crate) fn field(pid: u32, file: &str, name: &str) -> Result<u64, String> {
     let path = format!("/proc/{pid}/{file}");
     let text = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().nth(1)?.parse().ok());

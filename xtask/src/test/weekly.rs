@@ -13,6 +13,10 @@ use crate::{compat, console, targets};
 /// The oldest etcd that can share a cluster with Cetera.
 const OLD_ETCD: &str = "3.6.14";
 
+/// The committed counts per operation, and the compiler that built their server.
+const COUNTS: &str = "docs/reference/benchmarks/counts.jsonl";
+const COUNTS_RUST: &str = "1.95.0";
+
 /// The Debian packages that build the image, and run it in a network with DNS.
 const IMAGE_PACKAGES: [&str; 8] = [
     "curl",
@@ -59,6 +63,7 @@ pub(super) const TIER: Tier = Tier {
         Step::new("windows", Alone, targets::windows),
         Step::new("macos", Alone, targets::macos),
         Step::new("dashboard", Alone, || with_packages(&["curl", "jq"], dashboard)),
+        Step::new("counts", Alone, || with_packages(&["chrt:util-linux", "valgrind"], counts)),
         Step::new("kubelet", Alone, || shell::run(conformance("kubelet/chart").arg(shell::server()?))),
     ],
     omits: "the other tiers and the manual tests in docs/internals/testing.md",
@@ -114,6 +119,27 @@ fn dashboard() -> Result {
     let (prometheus, helm) = (shell::locate("conda", &["prometheus=2.34.0"])?, shell::locate("helm", &[])?);
     let path = format!("{prometheus}:{helm}:{}", std::env::var("PATH").unwrap_or_default());
     shell::run(conformance("programs/dashboard").arg(shell::server()?).env("PATH", path))
+}
+
+/// Fails if an operation takes more work than in the committed results.
+fn counts() -> Result {
+    if !cfg!(all(target_arch = "x86_64", target_os = "linux")) {
+        return Err(format!("{COUNTS} applies only to Linux on x86-64; run this step there"));
+    }
+    let server = counted_server()?;
+    GATE.compile()?;
+    GATE.run("suite", &["--counts", "--runs=1", "--server", &server, "--baseline", COUNTS])
+}
+
+/// Builds the release server with [`COUNTS_RUST`], because another compiler would change the counts.
+fn counted_server() -> Result<String> {
+    if shell::output(Command::new("rustc").arg("--version"))?.split(' ').nth(1) == Some(COUNTS_RUST) {
+        return shell::server();
+    }
+    let target = shell::target_dir().join("counts");
+    let build = ["run", "--install", COUNTS_RUST, "cargo", "build", "--locked", "--release", "--package=cetera"];
+    shell::run(Command::new("rustup").current_dir(shell::root()).args(build).arg("--target-dir").arg(&target))?;
+    Ok(target.join("release/cetera").to_string_lossy().into_owned())
 }
 
 /// Builds a static server as the release files have it, but without the slow optimizations.

@@ -6,6 +6,7 @@ use cetera_bench::apiserver::ApiServer;
 use cetera_bench::backup::Backup;
 use cetera_bench::capacity::Capacity;
 use cetera_bench::cluster::Cluster;
+use cetera_bench::counts::Counts;
 use cetera_bench::everyday::Everyday;
 use cetera_bench::footprint::Footprint;
 use cetera_bench::kubernetes::Kubernetes;
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         entry::<Backup>(),
         entry::<Store>(),
         entry::<Capacity>(),
+        entry::<Counts>(),
     ];
     let commands = benchmarks.iter().map(|entry| entry.command.clone());
     let args = cli::parse(Command::new("suite").subcommand_required(true).subcommands(commands));

@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 
 use cetera_testbed::process::{Launch, Server};
 
+use crate::seccomp;
+
 const SYNCS: [libc::c_long; 2] = [libc::SYS_fsync, libc::SYS_fdatasync];
 /// How often an idle thread checks whether its [`Disk`] was dropped.
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -60,28 +62,14 @@ impl Disk {
 
 /// Intercepts `calls` in this thread and its future children. Returns the descriptor that reports them.
 fn intercept(calls: &[libc::c_long]) -> io::Result<OwnedFd> {
-    let instruction = |code: u32, k: u32, jf: u8| libc::sock_filter { code: code as u16, jt: 0, jf, k };
-    // The call's number is the first word of `seccomp_data`.
-    let mut filter = vec![instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0)];
+    let mut filter = vec![seccomp::load(0)];
     for call in calls {
-        filter.push(instruction(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, *call as u32, 1));
-        filter.push(instruction(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_USER_NOTIF, 0));
+        filter.extend([seccomp::skip_unless(*call as u32, 1), seccomp::finish(libc::SECCOMP_RET_USER_NOTIF)]);
     }
-    filter.push(instruction(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ALLOW, 0));
-    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
-    let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
-    // SAFETY: the call takes no pointers, and affects only this thread and its children.
-    if unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, on, unused, unused, unused) } != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    let (operation, flags) = (libc::SECCOMP_SET_MODE_FILTER, libc::SECCOMP_FILTER_FLAG_NEW_LISTENER);
-    // SAFETY: the program and its instructions outlive the call, which copies them.
-    let fd = unsafe { libc::syscall(libc::SYS_seccomp, operation, flags, &raw const program) };
-    if fd < 0 {
-        return Err(io::Error::last_os_error());
-    }
+    filter.push(seccomp::finish(libc::SECCOMP_RET_ALLOW));
+    let fd = seccomp::install(&mut filter, libc::SECCOMP_FILTER_FLAG_NEW_LISTENER)?;
     // SAFETY: the descriptor was just created and has no other owner.
-    Ok(unsafe { OwnedFd::from_raw_fd(fd as libc::c_int) })
+    Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
 /// Lets each intercepted call continue once it is due, until the [`Disk`] is dropped. Syncs wait in parallel.
