@@ -11,7 +11,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use cetera_state::State;
-use cetera_storage::vfs::{Vfs, copy_file, list_if_present, read_file, replace_file};
+use cetera_storage::vfs::{Vfs, copy_file, is_disk_full, list_if_present, read_file, replace_file};
 use cetera_storage::wal::WalReader;
 use cetera_storage::{checkpoint, datadir};
 
@@ -22,6 +22,8 @@ use crate::retention::Retention;
 pub const DIRECTORY: &str = "wrong-state";
 /// Completes a quarantine directory. Holds the applied index in decimal, or nothing if that is unknown.
 pub(crate) const APPLIED_FILE: &str = "applied-index";
+/// An empty file in `member` that becomes the marker if the disk is too full to create one.
+const SPARE_MARKER: &str = "spare-marker";
 const RETRY_MS: u64 = 1_000;
 
 /// Tracks whether the state of a fenced member still has to be saved.
@@ -98,10 +100,28 @@ impl SaveState {
 
 /// Durably marks the state with revision log `log` as bad. `member` is the directory that contains the logs.
 pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
-    match vfs.create(&member.join(mark_name(log))) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
-        _ => vfs.sync_dir(member),
+    let path = member.join(mark_name(log));
+    match vfs.create(&path) {
+        Err(error) if is_disk_full(&error) => {
+            if !marked(vfs, member)?.contains(&log) {
+                vfs.rename(&member.join(SPARE_MARKER), &path).map_err(|_| error)?;
+            }
+        }
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+        _ => {}
     }
+    vfs.sync_dir(member)
+}
+
+/// Works like [`mark`], but returns false if the disk is too full even for a rename. The member must then stay fenced,
+/// and its quarantine retries the marker.
+pub(crate) fn try_mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<bool> {
+    mark(vfs, member, log).map(|()| true).or_else(|error| if is_disk_full(&error) { Ok(false) } else { Err(error) })
+}
+
+/// Creates the spare marker, if it is missing and fits.
+pub(crate) fn reserve_marker(vfs: &dyn Vfs, member: &Path) {
+    _ = vfs.create(&member.join(SPARE_MARKER));
 }
 
 /// Returns the numbers of the revision logs that are marked as bad.
@@ -113,6 +133,7 @@ pub fn marked(vfs: &dyn Vfs, member: &Path) -> io::Result<Vec<u32>> {
 /// Removes the marker of `log`, which is trusted again or has been replaced.
 pub fn unmark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     vfs.remove(&member.join(mark_name(log)))?;
+    reserve_marker(vfs, member);
     vfs.sync_dir(member)
 }
 
@@ -148,8 +169,8 @@ pub(crate) fn finish_repair(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: 
 fn save(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalReader, u64)>) -> io::Result<PathBuf> {
     let member = member_of(checkpoints)?;
     let (root, mark) = (member.join(DIRECTORY), member.join(mark_name(log)));
-    vfs.create_dir_all(&root)?;
     self::mark(vfs, member, log)?;
+    vfs.create_dir_all(&root)?;
     vfs.sync_dir(member)?;
     let mut last = 0;
     let named = read_file(vfs, &mark)?.unwrap_or_default();

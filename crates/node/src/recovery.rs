@@ -23,15 +23,19 @@
 //! - Corruption in the synced part of the write-ahead log prevents startup, with an error that names the file and
 //!   offset, unless it is one flipped bit and another voter can repair the member. A torn tail after that part is
 //!   truncated and reported.
+//! - The revision log is truncated only after every record that the replay may read has been verified. Otherwise its
+//!   later records may be the only evidence of what the entries did.
 //! - A joiner never replays the log onto a state that lacks restored data (see `bootstrap::first_offered`).
 
 mod alone;
+mod damage;
 mod flipped;
 mod identity;
 pub mod ownership;
 mod restored;
 
 use std::fmt;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -124,6 +128,9 @@ pub struct Start {
     /// `laggard_log_bytes` is set.
     pub wal: WalOptions,
     pub log: RevLogOptions,
+    /// Bytes at the end of the revision log whose checksums are verified at startup. Older records are verified when
+    /// read.
+    pub verified_bytes: u64,
     pub patience: Patience,
     /// See [`NodeConfig::quota_bytes`].
     pub quota_bytes: Option<u64>,
@@ -172,6 +179,7 @@ impl Default for Start {
             keep: Keep::default(),
             wal: WalOptions::default(),
             log: RevLogOptions::default(),
+            verified_bytes: 256 << 20,
             patience: Patience::default(),
             quota_bytes: None,
             compression: false,
@@ -265,7 +273,8 @@ pub fn discard_unfinished(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, Sta
     let data_dir = ownership::open(vfs, dir)?;
     let wal = data_dir.wal_dir();
     if ownership::had_log(vfs.as_ref(), dir)? {
-        return Err(format!("{}: the write-ahead log has lost its entries; nothing was changed", wal.display()).into());
+        let problem = "the write-ahead log has lost its entries; nothing was changed";
+        return Err(damage::explain(format_args!("{}: {problem}", wal.display())).into());
     }
     for name in
         vfs.list(&wal).map_err(storage)?.iter().filter(|name| name.ends_with(".wal") && datadir::is_wal_file(name))
@@ -279,7 +288,7 @@ pub fn discard_unfinished(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, Sta
 fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Result<Option<Opened>, StartError> {
     let data_dir = ownership::open(vfs, dir)?;
     let checkpoints = data_dir.checkpoint_dir();
-    let reader = checkpoint::open_newest(vfs.clone(), &checkpoints).map_err(storage)?;
+    let reader = checkpoint::open_newest(vfs.clone(), &checkpoints).map_err(damage::of_checkpoint)?;
     let checkpoint = reader.as_ref().map(|reader| (reader.index(), reader.log()));
     let index = checkpoint.map(|(index, _)| index);
     let skipped = reader.iter().flat_map(CheckpointReader::skipped);
@@ -290,10 +299,16 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let Some((mut wal, recovered, first_start)) = open_wal(vfs, &data_dir, &start, index, make, &mut corrected)? else {
         return Ok(None);
     };
+    evidence::reserve_marker(vfs.as_ref(), data_dir.member_dir());
     ownership::bind(vfs.as_ref(), dir, dir, wal.epoch(), start.nonce)?;
     let metadata = Metadata::decode(recovered.metadata.clone()).map_err(storage)?;
     let mut corrupt = Corruption { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
-    let mut applied_state = restore(vfs, &data_dir, &start, reader, &mut corrupt)?;
+    let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
+    let stored_history = history_file.read().map_err(|error| damage::of_io(&error, &error))?;
+    if ownership::lacks_restored_checkpoint(vfs.as_ref(), data_dir.member_dir(), stored_history.unwrap_or_default())? {
+        return Err(damage::explain(format_args!("{}: the checkpoint is missing", checkpoints.display())).into());
+    }
+    let mut applied_state = restore(vfs, &data_dir, &start, reader, &wal.reader(), &mut corrupt)?;
     // The replay then succeeds on a full disk.
     applied_state.store_mut().log_mut().defer_writes().map_err(storage)?;
     let budget = start.budget();
@@ -328,9 +343,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let mut unannotated = Unannotated::new(&reader, metadata.node_id, assumed);
     let mut replayed_bytes =
         replay(&mut applied_state, &reader, bootstrapping, &mut unannotated, &mut corrupt, &mut raise_format)?;
-    let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
     let found = identity::Found { member_id: metadata.node_id, log: &reader, hard_state, checkpoint };
-    let mut history = found.identify(&history_file, &applied_state, start.nonce)?;
+    let mut history = found.identify(stored_history, &history_file, &applied_state, start.nonce)?;
     if history.is_from_etcd() {
         applied_state.begin_migration();
     }
@@ -423,16 +437,16 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let log = checkpoint.map_or(0, |(_, log)| log);
     let is_broken = corrupt.found.is_some();
     if let Some(error) = corrupt.found {
-        // The replay removed the other voters, so none can repair this member.
-        if group.is_sole_voter() {
-            return Err(error);
+        if !has_other_voter(&applied_state, metadata.node_id) {
+            return Err(damage::alone(error).into());
         }
-        evidence::mark(vfs.as_ref(), data_dir.member_dir(), log).map_err(storage)?;
+        evidence::try_mark(vfs.as_ref(), data_dir.member_dir(), log).map_err(storage)?;
     }
     // A migrating member may be the sole voter only in its own, wrong, view of the membership.
     let is_alone = group.is_sole_voter() && (!applied_state.is_migrating() || start.force_new_cluster);
     let faulty = check_quarantine(vfs.as_ref(), &data_dir, checkpoint, is_alone)?;
-    let trust = match faulty {
+    // The marker is missing if the disk is full.
+    let trust = match faulty || report.corruption.is_some() && !is_alone {
         false => Trust::Healthy,
         true if is_broken => Trust::Broken,
         true => Trust::Faulty,
@@ -494,11 +508,10 @@ fn open_wal(
     let dir = &data_dir.wal_dir();
     let metadata: Bytes = Metadata { node_id: start.member_id, cluster_id: start.cluster_id }.encode_to_vec().into();
     if Wal::exists(vfs.as_ref(), dir).map_err(storage)? {
-        let open = || Wal::open(vfs.clone(), dir, start.wal.clone(), checkpoint.unwrap_or(0));
-        let (mut wal, mut recovered) = open().or_else(|error| {
-            flipped::correct(vfs, data_dir, start, &error)?;
+        let opened = Wal::open(vfs.clone(), dir, start.wal.clone(), checkpoint.unwrap_or(0));
+        let (mut wal, mut recovered) = opened.or_else(|error| {
             *corrected = Some(error.to_string());
-            open().map_err(storage)
+            flipped::open(vfs, data_dir, start, error)
         })?;
         let unfinished = checkpoint.is_none() && recovered.state.is_none();
         if unfinished {
@@ -517,10 +530,8 @@ fn open_wal(
         return Ok(Some((wal, recovered, unfinished)));
     }
     if checkpoint.is_some() {
-        return Err(StartError::Storage(format!(
-            "{}: there is a checkpoint but no write-ahead log; the directory is incomplete",
-            dir.display()
-        )));
+        let problem = "there is a checkpoint but no write-ahead log; the directory is incomplete";
+        return Err(damage::explain(format_args!("{}: {problem}", dir.display())).into());
     }
     if !make {
         return Ok(None);
@@ -531,53 +542,59 @@ fn open_wal(
     Ok(Some((wal, recovered, true)))
 }
 
-/// Loads the state and verifies the end of its revision log. If corruption there prevents the start, that log is
-/// not truncated, because a salvage may need its later records. Older corruption can still fail the replay afterwards.
+/// Loads the state, and truncates its revision log unless that is corrupt. A corrupt state never writes a record.
 fn restore(
     vfs: &Arc<dyn Vfs>,
     data_dir: &DataDir,
     start: &Start,
     reader: Option<CheckpointReader>,
+    wal: &WalReader,
     corrupt: &mut Corruption,
 ) -> Result<State, StartError> {
     let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
-    let open = |manifest: &LogManifest| RevLog::open(vfs.clone(), &dir, start.log, manifest);
-    let mut damage = None;
-    let restored = load(reader, start, |manifest| {
-        let log = RevLog::inspect(vfs.clone(), &dir, manifest)?;
-        match log.reader().verify(VERIFY_AT_START_BYTES) {
-            Err(error) if error.is_corruption() => {
-                damage = Some(error);
-                Ok(log)
-            }
-            verified => verified.map(|_| drop(log)).and_then(|()| open(manifest)),
+    let mut restored = load(vfs, &dir, start, reader)?;
+    match verify(&mut restored, wal, start.verified_bytes)? {
+        Some(error) if error.is_corruption() && corrupt.is_final => return Err(damage::alone(error).into()),
+        // The replay shows whether another voter can repair it.
+        Some(error) if error.is_corruption() => corrupt.found = Some(storage(error)),
+        Some(error) => return Err(storage(error)),
+        None => {
+            let log = restored.store_mut().log_mut();
+            *log = RevLog::open(vfs.clone(), &dir, start.log, &log.manifest()).map_err(storage)?;
         }
-    })?;
-    let Some(error) = damage else { return Ok(restored) };
-    corrupt.note(&restored, storage(error))?;
-    drop(restored);
-    let reader = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(storage)?;
-    // Verifying again marks the corrupt segment in the log that the node gets.
-    load(reader, start, |manifest| open(manifest).inspect(|log| drop(log.reader().verify(VERIFY_AT_START_BYTES))))
+    }
+    Ok(restored)
 }
 
-/// Loads the state from the checkpoint, or creates an empty state.
-fn load(
-    reader: Option<CheckpointReader>,
-    start: &Start,
-    open: impl FnOnce(&LogManifest) -> Result<RevLog, LogError>,
-) -> Result<State, StartError> {
+/// Returns the first error in the newest `bytes` of the revision log, or in an older record that a later entry may
+/// read. That includes the entries above the saved commit index, because it lags.
+fn verify(state: &mut State, wal: &WalReader, bytes: u64) -> Result<Option<LogError>, StartError> {
+    let (applied, last) = (state.applied_index(), wal.range().1);
+    match state.store().log().reader().verify(bytes) {
+        Ok(verified) if verified >= bytes && applied < last && wal.continues(applied, state.applied_term()) => {}
+        verified => return Ok(verified.err()),
+    }
+    let found = wal.scan(applied + 1, last + 1, |entry| {
+        let entry = Entry::decode(entry.data).filter(|entry| entry.kind == EntryKind::Normal);
+        entry.and_then(|it| state.verify_reads(&it.data).err()).map_or(ControlFlow::Continue(()), ControlFlow::Break)
+    });
+    Ok(found.map_err(damage::of_wal)?)
+}
+
+/// Loads the state from the checkpoint, or creates an empty state. Its revision log in `dir` must only be read.
+fn load(vfs: &Arc<dyn Vfs>, dir: &Path, start: &Start, reader: Option<CheckpointReader>) -> Result<State, StartError> {
+    let open = |manifest: &LogManifest| RevLog::inspect(vfs.clone(), dir, start.log, manifest);
     let Some(mut reader) = reader else {
         let log = open(&LogManifest::default()).map_err(storage)?;
         return Ok(State::create(Store::create(log), start.limits));
     };
     let mut parts = StateRestore::new();
-    while let Some((kind, data)) = reader.next_chunk().map_err(storage)? {
-        if !parts.chunk(kind, data).map_err(state)? {
+    while let Some((kind, data)) = reader.next_chunk().map_err(damage::of_checkpoint)? {
+        if !parts.chunk(kind, data).map_err(|error| state(damage::of_state(error)))? {
             return Err(StartError::State(format!("checkpoint {}: unknown chunk kind {kind}", reader.index())));
         }
     }
-    parts.finish(start.limits, open).map_err(state)
+    parts.finish(start.limits, open).map_err(|error| state(damage::of_state(error)))
 }
 
 /// Corruption found at startup. A member with other voters starts fenced and receives their state.
@@ -591,18 +608,12 @@ struct Corruption {
 impl Corruption {
     fn note(&mut self, state: &State, error: StartError) -> Result<(), StartError> {
         if self.is_final || !has_other_voter(state, self.member_id) {
-            return Err(storage(format_args!(
-                "{error}; no other member can repair it, so restore a backup, or run `cetera util snapshot salvage` on \
-                 the data directory"
-            )));
+            return Err(damage::alone(error).into());
         }
         self.found = Some(error);
         Ok(())
     }
 }
-
-/// Bytes at the end of the revision log whose checksums are verified at startup. Older records are verified when read.
-const VERIFY_AT_START_BYTES: u64 = 256 << 20;
 
 /// Initializes a new log with one entry per initial member and a commit index that covers them (B-1). A joiner gets
 /// only an empty hard state, which marks the log as initialized.
@@ -635,7 +646,7 @@ fn begin(wal: &mut Wal, recovered: &mut Recovered, start: &Start) -> Result<(), 
 }
 
 fn read_after(log: &WalReader, index: u64) -> Result<Vec<Entry>, StartError> {
-    let entries = log.read_after(index).map_err(storage)?;
+    let entries = log.read_after(index).map_err(damage::of_wal)?;
     entries.into_iter().map(|entry| decode(entry).map_err(StartError::Storage)).collect()
 }
 

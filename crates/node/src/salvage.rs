@@ -8,12 +8,14 @@
 mod base;
 mod later;
 mod log;
+mod outcomes;
 mod source;
 mod unmatched;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use cetera_mvcc::{KeptRecords, KeyRevision, View};
+use cetera_mvcc::{KeptRecords, KeyRevision, KeyValueRef, View};
 use cetera_proto::etcdserverpb::Metadata;
 use cetera_proto::raftpb::HardState;
 use cetera_state::{EtcdFlags, State, StateExport};
@@ -23,9 +25,10 @@ use prost::Message as _;
 
 use self::later::{Agreement, LaterRecord};
 use self::log::{Damage, Log};
+use self::outcomes::Outcomes;
 use self::source::Source;
 pub use self::source::is_member_directory;
-use crate::replay::{Unannotated, each_logged, replay_entry};
+use crate::replay::{Unannotated, each_logged};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options<'a> {
@@ -84,16 +87,18 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
     let mut later_problems = Vec::new();
     let (mut later, mut dependents) = later::find(&source, state.store().revision(), false, &mut later_problems);
     let mut is_ahead = false;
+    let mut outcomes = Outcomes::default();
     let replayed = match &source.wal {
         // The log may begin at index 1 even though the state began with a restored snapshot.
         _ if !has_base => Err(None),
-        Ok(wal) => replay(&source, wal, &mut state, &later, options, &mut problems).map_err(|stop| {
+        Ok(wal) => replay(&source, wal, &mut state, &later, options, &mut outcomes, &mut problems).map_err(|stop| {
             is_ahead = matches!(stop, Stop::Behind(_));
             let (Stop::Behind(error) | Stop::Failed(error)) = stop;
             Some(error)
         }),
         Err(error) => Err(Some(error.clone())),
     };
+    outcomes.report(&mut problems);
     if let Err(error) = replayed {
         problems.extend(error.map(|error| {
             format!(
@@ -112,6 +117,9 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         if !is_ahead {
             unmatched::name(&source, &state.view().map_err(text)?, state.applied_index(), &later, &mut problems);
         }
+        if let (true, Ok(wal)) = (has_base, &source.wal) {
+            wal.apply_tables_after_damage(&mut state, source.applied.unwrap_or(u64::MAX));
+        }
     } else {
         later.clear();
     }
@@ -127,12 +135,12 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         let mut records: Vec<_> = view.kept().map(|(_, change)| change).collect();
         if records.iter().any(|change| view.at(change.location).is_err()) {
             problems.push(format!("{error}: the history before revision {} is left out", view.revision()));
-            (compacted, records) = (Some(view.revision()), readable_keys(view, &mut problems));
+            (compacted, records) = (Some(view.revision()), readable_keys(view, &source, &later, &mut problems));
         }
         records.sort_by_key(|change| change.modified);
         listed = Some(records);
     }
-    let doubt = doubt(&source, &state);
+    let doubt = doubt(&source, &state).filter(|_| has_base || source.is_fenced);
     Ok(Salvaged { state, revision, compacted, problems, corruption, doubt, listed, later, source })
 }
 
@@ -180,6 +188,7 @@ fn replay(
     state: &mut State,
     later: &[LaterRecord],
     options: Options<'_>,
+    outcomes: &mut Outcomes,
     problems: &mut Vec<String>,
 ) -> Result<(), Stop> {
     let (wal, is_corrected) = (&log.contents, matches!(log.damage, Some(Damage::Corrected(_))));
@@ -198,7 +207,10 @@ fn replay(
     let last = if is_cut && source.applied.is_some() { last.min(commit.max(start)) } else { last };
     // A restore discards the salvaged members, so an addition with an unknown outcome must not stop the replay.
     let mut unannotated = Unannotated::new(&wal.reader, member_id, EtcdFlags::DEFAULT.deciding(true));
-    let mut apply = |state: &mut State, entry| replay_entry(state, &unannotated.complete(state, entry)?).map_err(text);
+    let mut apply = |state: &mut State, outcomes: &mut Outcomes, entry| {
+        let entry = unannotated.complete(state, entry)?;
+        outcomes.apply(source, later, state, entry)
+    };
     let start_revision = state.store().revision();
     let last_revision = later.last().map_or(0, |record| record.revision.main);
     let mut applied = start;
@@ -211,7 +223,8 @@ fn replay(
         let is_known = source.applied.is_some() || entry.index <= commit || state.conf_state().voters == [member_id];
         let before = state.store().revision();
         if entry.index == applied + 1 && (is_known || before < last_revision || !options.committed_only) {
-            apply(state, entry).map_err(|error| format!("entry {} cannot be applied ({error})", applied + 1))?;
+            apply(state, outcomes, entry)
+                .map_err(|error| format!("entry {} cannot be applied ({error})", applied + 1))?;
             let revision = state.store().revision();
             if is_known && known == applied {
                 (known, known_revision) = (known + 1, revision);
@@ -223,13 +236,20 @@ fn replay(
         }
         Ok::<(), String>(())
     });
-    let mut rewind = |state: &mut State, index| {
-        *state = base::load(source, &mut Vec::new())?.0;
-        each_logged(&wal.reader, start + 1, index, |entry| apply(state, entry))
+    let mut rewind = |state: &mut State, outcomes: &mut Outcomes, index| {
+        (*state, *outcomes) = (base::load(source, &mut Vec::new())?.0, Outcomes::default());
+        each_logged(&wal.reader, start + 1, index, |entry| apply(state, outcomes, entry))
     };
     if replayed.is_err() {
         // The failed entry may have been applied in part.
-        rewind(state, applied)?;
+        rewind(state, outcomes, applied)?;
+    }
+    if let Some(index) = outcomes.first_inferred
+        && (state.revision() < last_revision && source.applied.is_none()
+            || matches!(later::compare(source, later, state, start_revision)?, Agreement::Differs(_)))
+    {
+        rewind(state, outcomes, known.min(index - 1))?;
+        return Err(format!("entry {index} reads a corrupt record").into());
     }
     // A wrong state may have other records than its entries produce.
     let is_comparable = source.applied.is_none() && !source.is_fenced;
@@ -237,12 +257,12 @@ fn replay(
         && is_corrected
         && matches!(later::compare(source, later, state, start_revision)?, Agreement::Differs(_))
     {
-        rewind(state, start)?;
+        rewind(state, outcomes, start)?;
         return Err("the corrected write-ahead log differs from the revision log".to_owned().into());
     }
     let agreement = if is_comparable { later::compare(source, later, state, known_revision)? } else { Agreement::Same };
     if let Agreement::Differs(revision) = agreement {
-        rewind(state, known)?;
+        rewind(state, outcomes, known)?;
         let stop = if is_cut { Stop::Failed } else { Stop::Behind };
         return Err(stop(format!(
             "entries {} to {last} of the write-ahead log are left out because they differ from the revision log at \
@@ -255,7 +275,7 @@ fn replay(
     let proven = known.max(recorded);
     if options.committed_only && (is_behind || agreement == Agreement::Partial) && proven < applied {
         applied = proven;
-        rewind(state, applied)?;
+        rewind(state, outcomes, applied)?;
     }
     replayed?;
     if is_cut && (source.applied.is_none() || through > last) {
@@ -283,12 +303,15 @@ fn each_kept(view: &View, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>
     KeptRecords::new(view.clone()).try_step(u64::MAX, each)?.map(drop).map_err(text)
 }
 
-/// Returns the intact current records of the live keys.
-fn readable_keys(view: &View, problems: &mut Vec<String>) -> Vec<KeyRevision> {
+/// Returns the intact current records of the live keys, and names the other keys unless a `later` record replaces them.
+fn readable_keys(view: &View, source: &Source, later: &[LaterRecord], problems: &mut Vec<String>) -> Vec<KeyRevision> {
+    let key_of = |record: Record<'_>| KeyValueRef::decode(record.payload).map(|pair| pair.key.to_vec());
+    let replaced: BTreeSet<_> = later.iter().filter_map(|record| record.read(source, key_of).ok()?).collect();
     let mut live = Vec::new();
     for (key, current) in view.live(b"\0", b"\0") {
         match view.at(current.location) {
             Ok(_) => live.push(current),
+            Err(_) if replaced.contains(&key.to_vec()) => {}
             Err(error) => problems.push(format!("key \"{}\" is left out: {error}", key.to_vec().escape_ascii())),
         }
     }

@@ -3,9 +3,9 @@
 
 pub(crate) mod footprint;
 
-use cetera_mvcc::{Cold, Location};
-use cetera_proto::etcdserverpb::{Compare, DeleteRangeRequest, LeaseRevokeRequest, PutRequest};
-use cetera_proto::wire::raft_request::{DELETE_RANGE, LEASE_REVOKE, PUT, TXN};
+use cetera_mvcc::{Cold, Location, LogError};
+use cetera_proto::etcdserverpb::{CompactionRequest, Compare, DeleteRangeRequest, LeaseRevokeRequest, PutRequest};
+use cetera_proto::wire::raft_request::{COMPACTION, DELETE_RANGE, LEASE_REVOKE, PUT, TXN};
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
@@ -52,6 +52,24 @@ impl State {
     /// Returns the records that are not in memory and may decide the outcome of a log entry if it is applied next.
     /// Records that are needed only for its response are not included, because apply leaves those to the caller.
     pub fn cold_records(&self, entry: &[u8]) -> Option<Cold> {
+        self.store.log().cold(self.deciding_records(entry, COMPARED_RECORDS_MAX)?)
+    }
+
+    /// Reads every record that may decide the outcome of a log entry if it is applied next. Applying it later reads
+    /// only these records and newer ones.
+    pub fn verify_reads(&mut self, entry: &[u8]) -> Result<(), LogError> {
+        if self.versions.rules.records_compaction_boundary()
+            && let Some((_, request)) = messages(entry).find(|(number, _)| *number == COMPACTION)
+            && let Ok(CompactionRequest { revision, .. }) = CompactionRequest::decode(request)
+            && revision > self.store.compacted().max(0)
+        {
+            self.store.tombstone_sum(revision)?;
+        }
+        let mut records = self.deciding_records(entry, usize::MAX).into_iter().flatten();
+        records.try_for_each(|location| self.store.log().read(location, |_| ()))
+    }
+
+    fn deciding_records(&self, entry: &[u8], compared_max: usize) -> Option<Vec<Location>> {
         let mut needed = Vec::new();
         let (number, request) = messages(entry).find(|(number, _)| [PUT, TXN].contains(number))?;
         let mut txns = Vec::new();
@@ -75,12 +93,12 @@ impl State {
                         .any(|it| matches!(it, (COMPARE_TARGET, Field::Int(target)) if target >= TARGET_VALUE))
                     && let Some(compare) = Compare::decode(field).ok().filter(reads_pairs)
                 {
-                    let room = COMPARED_RECORDS_MAX.saturating_sub(needed.len()).max(1);
+                    let room = compared_max.saturating_sub(needed.len()).max(1);
                     needed.extend(self.store.locations(&compare.key, &compare.range_end).take(room));
                 }
             }
         }
-        if needed.is_empty() { None } else { self.store.log().cold(needed) }
+        (!needed.is_empty()).then_some(needed)
     }
 
     fn read_by_put(&self, request: &[u8], needed: &mut Vec<Location>) {

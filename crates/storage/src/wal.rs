@@ -10,7 +10,7 @@
 //!    was known to be synced when the batch was written. Recovery considers all claims, including those in batches
 //!    after the corruption. Corruption below the highest claim fails startup with the file and offset; anything above
 //!    it is a torn tail, which is discarded and reported. No later write covers the last batch, so an idle or
-//!    closing log appends an empty one, its *seal* ([`Wal::seal`]).
+//!    closing log writes an empty one after its end, the *seal* ([`Wal::seal`]).
 //! 2. *Stale data can reappear.* Segments are recycled and torn tails are overwritten, so old batches that look valid
 //!    may directly follow the end of the log. Each batch therefore carries its segment's unique sequence number, its
 //!    own offset, the *epoch*, and the checksum of the previous batch. Each open increments the epoch, in a batch that
@@ -157,8 +157,6 @@ enum Steps {
     One,
     /// Written now and synced later.
     Two,
-    /// Like `Two`, but the batch is not worth any ballast.
-    Optional,
 }
 
 /// An error from the write-ahead log. After any error except `NoSpace`, the log must not be used again.
@@ -288,6 +286,7 @@ pub struct Wal {
     /// The highest claim, and the end of the last batch that is not empty.
     claimed: Position,
     data_end: Position,
+    has_unsynced_seal: bool,
     /// Checksum of the last batch.
     last_crc: u32,
     /// Index of the last entry appended.
@@ -361,6 +360,7 @@ impl Wal {
             next_sequence: 2,
             claimed: Position::default(),
             data_end: Position::default(),
+            has_unsynced_seal: false,
             last_crc: first.crc(),
             last_index: 0,
             last_state: None,
@@ -375,6 +375,16 @@ impl Wal {
     /// Opens the log in `dir`. On success, its entire contents are durable and no entry above `after`, the checkpoint's
     /// index, is missing. A log that fails validation is left unchanged.
     pub fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions, after: u64) -> Result<(Self, Recovered), WalError> {
+        Self::open_in(Scope::Whole, vfs, dir, options, after)
+    }
+
+    fn open_in(
+        scope: Scope<'_>,
+        vfs: Arc<dyn Vfs>,
+        dir: &Path,
+        options: WalOptions,
+        after: u64,
+    ) -> Result<(Self, Recovered), WalError> {
         let Recovery {
             metadata,
             salt,
@@ -389,7 +399,7 @@ impl Wal {
             state,
             torn,
             map,
-        } = recover::read(&*vfs, dir, after, Access::ReadWrite, Scope::Whole)?;
+        } = recover::read(&*vfs, dir, after, Access::ReadWrite, scope)?;
         check_options(&options, &metadata);
         // Include the spares: releasing a segment with the same number would overwrite one.
         let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
@@ -410,6 +420,7 @@ impl Wal {
             synced,
             claimed: synced,
             data_end,
+            has_unsynced_seal: false,
             last_crc: end_crc,
             last_index,
             last_state: state.clone(),
@@ -679,10 +690,12 @@ impl Wal {
     }
 
     fn write(&mut self, batch: &Encoded, steps: Steps) -> Result<(), WalError> {
+        // The batch overwrites any seal. A direct append would first wait for the writeback of an unsynced one.
+        self.claimed = Position::default();
+        let in_one_step = !std::mem::take(&mut self.has_unsynced_seal) && steps == Steps::One && self.is_synced();
         let active = self.active();
         assert!(batch.end() <= active.len, "batch does not fit in the active segment");
         let at = active.end;
-        let in_one_step = steps == Steps::One && self.is_synced();
         let done = if in_one_step { active.file.append_synced(&batch.slices(), at) } else { Ok(false) };
         let synced = match done {
             Ok(synced) => synced,
@@ -694,7 +707,7 @@ impl Wal {
             }
         };
         let sequence = active.sequence;
-        if !synced && let Err(error) = self.overwrite(&batch.slices(), at, steps) {
+        if !synced && let Err(error) = self.overwrite(&batch.slices(), at) {
             let (active, is_full) = (self.active(), is_disk_full(&error));
             let error = WalError::io("write", &active.path)(error);
             // Erase the header if it was written, so that the next open does not find the rejected batch.
@@ -719,14 +732,11 @@ impl Wal {
     }
 
     /// Writes to the active segment, freeing ballast if that needs space.
-    fn overwrite(&mut self, data: &[&[u8]], at: u64, steps: Steps) -> io::Result<()> {
+    fn overwrite(&mut self, data: &[&[u8]], at: u64) -> io::Result<()> {
         loop {
             let written = self.active().file.write_at(data, at);
             let is_full = written.as_ref().is_err_and(is_disk_full);
-            if !is_full
-                || steps == Steps::Optional
-                || !self.ballast.free(&*self.vfs, &self.dir, self.options.segment_bytes)
-            {
+            if !is_full || !self.ballast.free(&*self.vfs, &self.dir, self.options.segment_bytes) {
                 return written;
             }
         }
@@ -749,9 +759,10 @@ impl Wal {
         if written.as_ref().is_err_and(is_disk_full) {
             // On a copy-on-write file system, each sync frees the blocks that its piece has replaced.
             let piece = (self.options.segment_bytes / 32) as usize;
-            written = bytes.chunks(piece).zip((from..).step_by(piece)).try_for_each(|(bytes, at)| {
-                self.overwrite(&[bytes], at, Steps::Two).and_then(|()| self.active().file.sync_data())
-            });
+            written = bytes
+                .chunks(piece)
+                .zip((from..).step_by(piece))
+                .try_for_each(|(bytes, at)| self.overwrite(&[bytes], at).and_then(|()| self.active().file.sync_data()));
         }
         written.map_err(WalError::io("write", &self.active().path))
     }

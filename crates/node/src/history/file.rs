@@ -29,7 +29,7 @@ impl HistoryFile {
     pub(crate) fn read(&self) -> io::Result<Option<History>> {
         let bytes = read_file(self.vfs.as_ref(), &self.member_dir.join(NAME)).map_err(|error| self.named(&error))?;
         let Some(bytes) = bytes else { return Ok(None) };
-        let corrupt = "the file is corrupt; copy it from another member of this cluster, or replace this member if the others have a quorum";
+        let corrupt = "the file is corrupt; copy it from another member of this cluster if you can";
         parse(&bytes).map(Some).ok_or_else(|| self.named(&io::Error::new(io::ErrorKind::InvalidData, corrupt)))
     }
 

@@ -2,39 +2,42 @@
 //!
 //! The member must keep its votes and entries, which no other member can return to it, so it corrects the bit. The
 //! checksum then no longer vouches for that batch, so the member also fences itself and receives the leader's state.
+//! If the disk is too full to record that, the bit stays flipped in the file, and fences the member again after a
+//! restart.
 
 use std::sync::Arc;
 
 use cetera_proto::{etcdserverpb::Metadata, raftpb::HardState};
 use cetera_state::EtcdFlags;
-use cetera_storage::checkpoint::{self, CheckpointReader};
+use cetera_storage::checkpoint;
 use cetera_storage::datadir::DataDir;
-use cetera_storage::revlog::RevLog;
 use cetera_storage::vfs::Vfs;
-use cetera_storage::wal::{FlippedBit, WalContents, WalError};
+use cetera_storage::wal::{FlippedBit, Recovered, Wal, WalContents, WalError};
 use prost::Message as _;
 
-use super::{Corruption, Start, StartError, load, replay, storage};
+use super::{Corruption, Start, StartError, damage, load, replay, storage};
 use crate::evidence;
 use crate::replay::Unannotated;
 
-/// Corrects the cause of `error`, with which the WAL failed to open. Otherwise fails, and leaves both logs unchanged.
-pub(super) fn correct(
+/// Opens a WAL that failed with `error`, if its cause can be corrected. Otherwise fails, and leaves both logs
+/// unchanged.
+pub(super) fn open(
     vfs: &Arc<dyn Vfs>,
     data_dir: &DataDir,
     start: &Start,
-    error: &WalError,
-) -> Result<(), StartError> {
-    let bit = FlippedBit::find(vfs.as_ref(), &data_dir.wal_dir(), error).ok_or_else(|| storage(error))?;
+    error: WalError,
+) -> Result<(Wal, Recovered), StartError> {
+    let dir = &data_dir.wal_dir();
+    let Some(bit) = FlippedBit::find(vfs.as_ref(), dir, &error) else { return Err(damage::of_wal(error).into()) };
     let WalContents { metadata, state: hard_state, reader: wal, .. } = &bit.contents;
     let member_id = Metadata::decode(metadata.clone()).map_err(storage)?.node_id;
     let commit = HardState::decode(hard_state.clone().unwrap_or_default()).map_err(storage)?.commit;
-    let checkpoint = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(storage)?;
-    let log = checkpoint.as_ref().map_or(0, CheckpointReader::log);
+    let checkpoint = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(damage::of_checkpoint)?;
+    let (index, log) = checkpoint.as_ref().map_or((0, 0), |it| (it.index(), it.log()));
 
     // After corruption, a replay applies only the membership changes, and so writes nothing.
-    let mut corrupt = Corruption { found: Some(storage(error)), member_id, is_final: start.force_new_cluster };
-    let mut state = load(checkpoint, start, |manifest| RevLog::inspect(vfs.clone(), &data_dir.log_dir(log), manifest))?;
+    let mut corrupt = Corruption { found: Some(storage(&error)), member_id, is_final: start.force_new_cluster };
+    let mut state = load(vfs, &data_dir.log_dir(log), start, checkpoint)?;
     if wal.continues(state.applied_index(), state.applied_term()) {
         let flags = EtcdFlags { max_learners: start.max_learners_before_upgrade, ..start.etcd_flags };
         replay(&mut state, wal, commit, &mut Unannotated::new(wal, member_id, flags), &mut corrupt, |_| ())?;
@@ -42,6 +45,10 @@ pub(super) fn correct(
     corrupt.note(&state, storage(error))?;
 
     // The fence must be durable before the log looks intact.
-    evidence::mark(vfs.as_ref(), data_dir.member_dir(), log).map_err(storage)?;
-    bit.correct(vfs.as_ref()).map_err(storage)
+    let is_marked = evidence::try_mark(vfs.as_ref(), data_dir.member_dir(), log).map_err(storage)?;
+    let opened = match is_marked.then(|| bit.correct(vfs.as_ref())) {
+        None | Some(Err(WalError::NoSpace)) => bit.open(vfs.clone(), dir, start.wal.clone(), index),
+        Some(corrected) => corrected.and_then(|()| Wal::open(vfs.clone(), dir, start.wal.clone(), index)),
+    };
+    Ok(opened.map_err(damage::of_wal)?)
 }

@@ -20,8 +20,14 @@ pub(super) struct Found<'a> {
 impl Found<'_> {
     /// Returns the stored history, or derives and stores one. `state` must have applied the bootstrap entries and, unless it
     /// comes from a later checkpoint, nothing else.
-    pub(super) fn identify(&self, file: &HistoryFile, state: &State, random: u64) -> Result<History, StartError> {
-        if let Some(history) = file.read().map_err(storage)? {
+    pub(super) fn identify(
+        &self,
+        stored: Option<History>,
+        file: &HistoryFile,
+        state: &State,
+        random: u64,
+    ) -> Result<History, StartError> {
+        if let Some(history) = stored {
             // The state may have been replaced by an older release, or just before a crash.
             let is_outdated = history.origin == REPLAYED_ORIGIN && self.has_received_snapshot();
             return Ok(if is_outdated { History { origin: 0, ..history } } else { history });

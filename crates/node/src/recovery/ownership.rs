@@ -26,8 +26,8 @@ use cetera_storage::vfs::{Vfs, list_if_present, read_file, remove_if_present, re
 use cetera_storage::wal::Wal;
 use prost::Message as _;
 
-use super::StartError;
-use crate::history::HistoryFile;
+use super::{StartError, damage};
+use crate::history::{History, HistoryFile};
 
 /// Name of the file in `member` that identifies the log.
 pub const WAL_ID_FILE: &str = "wal-id";
@@ -71,7 +71,10 @@ pub(crate) fn check_member(vfs: &dyn Vfs, dir: &Path, member: &Path, wal_dir: &P
         if binding.is_none() && !holds_state(vfs, member)? {
             return Ok(());
         }
-        return reject(format!("there is no write-ahead log in {wal}, so the directory is incomplete"), FIND_THE_LOG);
+        return reject(
+            format!("there is no write-ahead log in {wal}, so the directory is incomplete"),
+            &find_the_log(),
+        );
     };
     let owner = read_owner(vfs, wal_dir)?;
     let Some(binding) = binding else {
@@ -79,7 +82,7 @@ pub(crate) fn check_member(vfs: &dyn Vfs, dir: &Path, member: &Path, wal_dir: &P
             let problem = format!(
                 "the write-ahead log in {wal} belongs to another data directory: it lacks writes that are stored here"
             );
-            return reject(problem, FIND_THE_LOG);
+            return reject(problem, &find_the_log());
         }
         return owner.map_or(Ok(()), |Owner { data_dir, .. }| {
             let problem = format!(
@@ -96,13 +99,13 @@ pub(crate) fn check_member(vfs: &dyn Vfs, dir: &Path, member: &Path, wal_dir: &P
         let (found, expected) = (describe(log), describe(binding.log));
         let problem =
             format!("the write-ahead log in {wal} belongs to another data directory: it is {found}, not {expected}");
-        return reject(problem, FIND_THE_LOG);
+        return reject(problem, &find_the_log());
     }
     let is_stale = match &owner {
         Some(owner) if binding.stamps.contains(&owner.stamp) => return Ok(()),
         Some(owner) => owner.stamp[0] < binding.stamps[0][0],
         // Only the segments were moved or copied.
-        None if u64::from(Wal::inspect(vfs, wal_dir).map_err(text)?.epoch) >= binding.epoch => return Ok(()),
+        None if u64::from(Wal::inspect(vfs, wal_dir).map_err(damage::of_wal)?.epoch) >= binding.epoch => return Ok(()),
         None => true,
     };
     match owner.filter(|_| !is_stale) {
@@ -113,12 +116,15 @@ pub(crate) fn check_member(vfs: &dyn Vfs, dir: &Path, member: &Path, wal_dir: &P
             );
             reject(problem, "Start with the current data directory, or restore both directories from the same backup")
         }
-        None => reject(format!("the write-ahead log in {wal} is an outdated copy"), FIND_THE_LOG),
+        None => reject(format!("the write-ahead log in {wal} is an outdated copy"), &find_the_log()),
     }
 }
 
-const FIND_THE_LOG: &str = "Mount the disk of this member's log, or point --wal-dir at it. If the log is lost, replace the \
-                            member; `cetera util snapshot salvage` can save the remaining data as a snapshot";
+fn find_the_log() -> String {
+    damage::explain(
+        "Mount the disk of this member's log, or point --wal-dir at it. If the log is lost, this member cannot start",
+    )
+}
 
 /// Returns the data directory that last used the log in `wal_dir`, if that is recorded.
 pub fn last_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
@@ -206,9 +212,16 @@ pub fn bind_log(
 }
 
 fn log_id(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<LogId>, String> {
-    let Some(identity) = Wal::identity(vfs, wal_dir).map_err(text)? else { return Ok(None) };
+    let Some(identity) = Wal::identity(vfs, wal_dir).map_err(damage::of_wal)? else { return Ok(None) };
     let Metadata { node_id, cluster_id } = Metadata::decode(identity.metadata).map_err(text)?;
     Ok(Some([identity.salt, node_id, cluster_id]))
+}
+
+/// Returns whether a restored member has lost its checkpoint. Its WAL looks complete, but lacks the restored data. A
+/// joiner has no records until it has a checkpoint.
+pub(crate) fn lacks_restored_checkpoint(vfs: &dyn Vfs, member: &Path, history: History) -> Result<bool, String> {
+    let is_restored = history.is_restored() && !history.is_legacy();
+    Ok(is_restored && !has_checkpoint(vfs, member)? && first_segment(vfs, member)?.is_some())
 }
 
 fn holds_state(vfs: &dyn Vfs, member: &Path) -> Result<bool, String> {
@@ -242,14 +255,14 @@ fn lacks_first_write(vfs: &dyn Vfs, member: &Path, wal_dir: &Path) -> Result<boo
     });
     scanned.map_err(|error| failed(&segment, &error))?;
     wanted.retain(|bytes| !bytes.is_empty());
-    let log = Wal::inspect(vfs, wal_dir).map_err(text)?.reader;
+    let log = Wal::inspect(vfs, wal_dir).map_err(damage::of_wal)?.reader;
     let (first, last) = log.range();
     if first <= last {
         let scanned = log.scan(first, last + 1, |entry| {
             wanted.retain(|bytes| !entry.data.windows(bytes.len()).any(|window| window == bytes));
             if wanted.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        scanned.map_err(text)?;
+        scanned.map_err(damage::of_wal)?;
     }
     Ok(!wanted.is_empty())
 }

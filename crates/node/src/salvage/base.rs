@@ -5,6 +5,7 @@
 //! As a last resort, one flipped bit is corrected and reported as a problem.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use cetera_proto::mvccpb::KeyValue;
 use cetera_state::{State, StateLimits, StateRestore};
 use cetera_storage::checkpoint;
 use cetera_storage::compression::Compression;
-use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions};
+use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions, is_segment_name, scan_segment, segment_name};
 use cetera_storage::vfs::Vfs;
 use prost::Message as _;
 
@@ -55,16 +56,40 @@ pub(super) fn load(source: &Source, problems: &mut Vec<String>) -> Result<(State
 /// Loads the state of the newest checkpoint, or an empty state if there is none.
 fn load_checkpoint(source: &Source) -> Result<State, String> {
     let (vfs, dir) = (source.overlay()?, &source.checkpoint_dir);
-    let Some(mut reader) = checkpoint::open_newest(vfs.clone(), dir).map_err(text)? else { return empty(vfs) };
+    let Some(mut reader) = checkpoint::open_newest(vfs.clone(), dir).map_err(text)? else {
+        return if source.lacks_restored_checkpoint { Err("it is missing".to_owned()) } else { empty(vfs) };
+    };
     let mut parts = StateRestore::new();
     while let Some((kind, data)) = reader.next_chunk().map_err(text)? {
         if !parts.chunk(kind, data).map_err(text)? {
             return Err(format!("{} has a chunk of unknown kind {kind}", reader.path().display()));
         }
     }
-    parts
-        .finish(StateLimits::default(), |manifest| RevLog::open(vfs, dir, RevLogOptions::default(), manifest))
-        .map_err(text)
+    let open = |manifest: &LogManifest| {
+        // If this fails, opening the log reports the segment.
+        _ = pad_segments(vfs.as_ref(), manifest);
+        RevLog::open(vfs, dir, RevLogOptions::default(), manifest)
+    };
+    parts.finish(StateLimits::default(), open).map_err(text)
+}
+
+/// Fills missing and short segments with zeros, so that they cost only their own records. Does nothing if a rewrite has
+/// moved records to a segment that the checkpoint does not know.
+fn pad_segments(overlay: &dyn Vfs, manifest: &LogManifest) -> io::Result<()> {
+    let mut listed: BTreeMap<_, _> = manifest.segments.iter().map(|it| (segment_name(it.id), it)).collect();
+    let mut others = overlay.list(Path::new(""))?;
+    others.retain(|name| is_segment_name(name) && !listed.contains_key(name));
+    listed.retain(|name, info| overlay.open(Path::new(name)).and_then(|file| file.len()).unwrap_or(0) < info.bytes);
+    let mut has_moved = false;
+    for name in others.iter().filter(|_| !listed.is_empty()) {
+        scan_segment(overlay.open(Path::new(name))?.as_ref(), |record, _| {
+            has_moved |= listed.values().any(|info| (info.first..=info.last).contains(&record.revision));
+        })?;
+    }
+    for (name, info) in listed.iter().filter(|_| !has_moved) {
+        overlay.open(Path::new(name)).or_else(|_| overlay.create(Path::new(name)))?.allocate(info.bytes)?;
+    }
+    Ok(())
 }
 
 pub(super) fn empty(vfs: Arc<dyn Vfs>) -> Result<State, String> {

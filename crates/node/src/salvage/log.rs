@@ -4,14 +4,17 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use cetera_proto::etcdserverpb::{
-    DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest, request_op::Request,
+    DeleteRangeRequest, InternalRaftRequest, Metadata, PutRequest, TxnRequest, request_op::Request,
 };
+use cetera_proto::raftpb::HardState;
+use cetera_raft::{Entry, EntryKind};
+use cetera_state::State;
 use cetera_storage::vfs::Vfs;
 use cetera_storage::wal::{FlippedBit, Wal, WalContents};
 use prost::Message as _;
 
 use super::text;
-use crate::replay::each_logged;
+use crate::replay::{each_logged, replay_entry};
 
 pub(super) struct Log {
     pub(super) contents: WalContents,
@@ -59,6 +62,42 @@ impl Log {
 
     /// Passes the writes in a range of entries to `each`. Returns the ranges that could not be decoded.
     pub(super) fn each_write(&self, indexes: RangeInclusive<u64>, each: &mut dyn FnMut(Write<'_>)) -> Vec<(u64, u64)> {
+        self.each_entry(indexes, &mut |entry| {
+            let request = InternalRaftRequest::decode(entry.data).unwrap_or_default();
+            request.put.iter().for_each(|put| each(Write::Put(put)));
+            request.delete_range.iter().for_each(|it| each(Write::Delete { request: it, is_conditional: false }));
+            request.lease_revoke.iter().for_each(|lease| each(Write::Revoke(lease.id)));
+            request.txn.iter().for_each(|txn| each_write(txn, each));
+        })
+    }
+
+    /// Applies the committed entries after the damage, up to index `through`, that change no key: lease grants, users,
+    /// roles and limits. The revision log has no copy of those. A revoked lease that has keys in `state` expires again.
+    pub(super) fn apply_tables_after_damage(&self, state: &mut State, through: u64) {
+        let (Some(Damage::Cut(_)), Some(rest)) = (&self.damage, &self.rest) else { return };
+        let commit = HardState::decode(rest.state.clone().unwrap_or_default()).map_or(0, |it| it.commit);
+        let is_alone =
+            Metadata::decode(rest.metadata.clone()).is_ok_and(|it| state.conf_state().voters == [it.node_id]);
+        let first = rest.reader.range().0.max(self.contents.reader.range().1 + 1).max(state.applied_index() + 1);
+        self.each_entry(first..=if is_alone { through } else { through.min(commit) }, &mut |entry| {
+            let Ok(request) = InternalRaftRequest::decode(entry.data.clone()) else { return };
+            let revoked = request.lease_revoke.and_then(|it| state.leases().get(it.id));
+            let changes_keys = request.put.is_some()
+                || request.delete_range.is_some()
+                || request.txn.is_some()
+                || request.compaction.is_some()
+                || revoked.is_some_and(|lease| lease.key_count() > 0);
+            if entry.kind == EntryKind::Normal && !changes_keys {
+                // The salvage has already warned that such changes may be missing.
+                _ = replay_entry(
+                    state,
+                    &Entry { index: state.applied_index() + 1, term: state.applied_term(), ..entry },
+                );
+            }
+        });
+    }
+
+    fn each_entry(&self, indexes: RangeInclusive<u64>, each: &mut dyn FnMut(Entry)) -> Vec<(u64, u64)> {
         let mut parts: Vec<_> = [&self.contents].into_iter().chain(&self.rest).collect();
         parts.sort_by_key(|part| part.end);
         let mut skipped = Vec::<(u64, u64)>::new();
@@ -68,14 +107,7 @@ impl Log {
             while next <= last {
                 let read = each_logged(reader, next, last, |entry| {
                     next += 1;
-                    let request = InternalRaftRequest::decode(entry.data).unwrap_or_default();
-                    request.put.iter().for_each(|put| each(Write::Put(put)));
-                    request
-                        .delete_range
-                        .iter()
-                        .for_each(|it| each(Write::Delete { request: it, is_conditional: false }));
-                    request.lease_revoke.iter().for_each(|lease| each(Write::Revoke(lease.id)));
-                    request.txn.iter().for_each(|txn| each_write(txn, each));
+                    each(entry);
                     Ok::<(), String>(())
                 });
                 if read.is_err() {
@@ -99,7 +131,14 @@ impl Log {
     }
 }
 
-fn each_write(txn: &TxnRequest, each: &mut dyn FnMut(Write<'_>)) {
+pub(super) fn covers(request: &DeleteRangeRequest, key: &[u8]) -> bool {
+    match &request.range_end[..] {
+        [] => request.key == key,
+        end => request.key <= key && (end == [0] || key < end),
+    }
+}
+
+pub(super) fn each_write(txn: &TxnRequest, each: &mut dyn FnMut(Write<'_>)) {
     for operation in txn.success.iter().chain(&txn.failure) {
         match &operation.request {
             Some(Request::RequestPut(put)) => each(Write::Put(put)),

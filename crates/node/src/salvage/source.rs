@@ -31,6 +31,7 @@ pub(super) struct Source {
     pub(super) is_from_etcd: bool,
     /// Whether this state is known to be the result of applying the log to an empty one.
     pub(super) began_empty: bool,
+    pub(super) lacks_restored_checkpoint: bool,
     /// Keep a server from starting on the data directory or its log.
     _locks: Vec<Box<dyn Lock>>,
 }
@@ -97,6 +98,7 @@ impl Source {
             is_fenced: evidence::marked(vfs, member).map_err(|error| failed(member, &error))?.contains(&log),
             is_from_etcd: history.is_from_etcd(),
             began_empty: log == 0 && history.origin == EMPTY_ORIGIN,
+            lacks_restored_checkpoint: ownership::lacks_restored_checkpoint(vfs, member, history)?,
             _locks: locks,
         })
     }
@@ -120,6 +122,7 @@ impl Source {
             is_fenced: false,
             is_from_etcd: history::file::is_from_etcd(vfs, dir).map_err(|error| failed(dir, &error))?,
             began_empty: false,
+            lacks_restored_checkpoint: false,
             _locks: Vec::new(),
         })
     }

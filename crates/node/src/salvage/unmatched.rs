@@ -9,7 +9,7 @@ use cetera_proto::etcdserverpb::PutRequest;
 use cetera_storage::crc::crc32c;
 
 use super::later::LaterRecord;
-use super::log::Write;
+use super::log::{Write, covers};
 use super::source::Source;
 
 #[derive(Default)]
@@ -48,12 +48,7 @@ pub(super) fn name(source: &Source, view: &View, applied: u64, later: &[LaterRec
     let skipped = wal.each_write(applied + 1..=source.applied.unwrap_or(u64::MAX), &mut |write| match write {
         Write::Put(put) => keys.entry(put.key.to_vec()).or_default().put(put),
         Write::Delete { request, is_conditional } => {
-            let covers = |name: &[u8]| match &request.range_end[..] {
-                [] => request.key == name,
-                [0] => true,
-                end => name < end,
-            };
-            for (_, key) in keys.range_mut(request.key.to_vec()..).take_while(|(name, _)| covers(name)) {
+            for (_, key) in keys.range_mut(request.key.to_vec()..).take_while(|(name, _)| covers(request, name)) {
                 key.lacks_put &= is_conditional;
                 key.lacks_delete = key.live.is_some();
             }

@@ -4,9 +4,8 @@
 //! If the disk is full, a write waits for space. Its entries may have been proposed elsewhere, and a member that
 //! rejected them would stop responding.
 //!
-//! An idle log is [sealed](Wal::seal) in two steps. Writing the seal covers a crash of the process, and the next
-//! write's fsync includes it. Only a log that stays idle syncs it separately, which covers a power loss. Both steps
-//! wait while the disk is nearly full.
+//! An idle log is [sealed](Wal::seal) in two steps. Writing the seal covers a crash of the process. Only a log that
+//! stays idle syncs it, which covers a power loss. If either step finds the disk full, both are repeated later.
 //!
 //! Invariant: any other failure is permanent. A failed fsync is never retried and no later write is attempted, because
 //! the log would have a hole. The member stops acknowledging entries and voting.
@@ -201,15 +200,17 @@ impl LogWriter {
     }
 
     /// Takes the next step in sealing the log, if it is due. No write may be in progress. Only a failure has an event.
-    pub fn seal(&mut self, space: &LogSpace, now_ms: u64) -> Written {
+    pub fn seal(&mut self, now_ms: u64) -> Written {
         let sealed;
         (sealed, self.seal) = match self.seal.filter(|(_, due_ms)| self.syncs() && *due_ms <= now_ms) {
-            Some((step, _)) if !space.allows_seal() => (Ok(()), Some((step, now_ms + SEAL_SYNC_MS))),
             Some((SealStep::Write, _)) => (self.wal.seal(), Some((SealStep::Sync, now_ms + SEAL_SYNC_MS))),
             Some((SealStep::Sync, _)) => (self.wal.seal_synced(), None),
             None => return Written::default(),
         };
-        self.note(space);
+        if matches!(sealed, Err(WalError::NoSpace)) {
+            self.seal = Some((SealStep::Sync, now_ms + SEAL_SYNC_MS));
+            return Written::default();
+        }
         self.failed = sealed.is_err();
         Written { event: self.failed.then_some(Event::LogFailed), error: sealed.err(), ..Written::default() }
     }

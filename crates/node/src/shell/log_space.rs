@@ -8,7 +8,7 @@ use crate::event::{Event, WalWrite};
 
 /// Space reserved per proposal, in addition to its data, and per batch.
 const RECORD_OVERHEAD_BYTES: usize = 128;
-const BATCH_OVERHEAD_BYTES: usize = 4096;
+const BATCH_OVERHEAD_BYTES: usize = 128;
 /// Free space below which the next segment is urgent.
 const URGENT_BELOW_BYTES: u64 = 4 << 20;
 
@@ -27,8 +27,6 @@ pub struct LogSpace {
     spares: AtomicU64,
     /// A write is waiting for space, so any that the log seems to have is of no use.
     pub(super) is_waiting: AtomicBool,
-    /// The volume is full or nearly full.
-    pub(super) is_volume_low: AtomicBool,
     /// One of the volumes has little spare space.
     pub(super) is_tight: AtomicBool,
     /// A release removes the spare segments that take the log beyond this many files.
@@ -46,7 +44,6 @@ impl LogSpace {
             next: AtomicU64::new(wal.next_segment_capacity()),
             spares: AtomicU64::new(wal.spare_bytes()),
             is_waiting: AtomicBool::new(false),
-            is_volume_low: AtomicBool::new(false),
             is_tight: AtomicBool::new(false),
             files_max: AtomicU64::new(u64::MAX),
             spares_max: AtomicU64::new(u64::MAX),
@@ -84,11 +81,6 @@ impl LogSpace {
     /// Returns whether the log cannot grow by another segment, as far as is known.
     pub fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Acquire)
-    }
-
-    /// Returns whether a seal is safe. Some file systems report a full disk only in the sync, which fails the log.
-    pub(super) fn allows_seal(&self) -> bool {
-        !(self.is_full() || self.is_waiting.load(Ordering::Acquire) || self.is_volume_low.load(Ordering::Acquire))
     }
 
     /// Returns whether background work must not be slowed, because the log needs its next segment or free space soon.

@@ -193,7 +193,6 @@ impl Stepper {
         drop(before);
         if let Some(space) = env.log_space() {
             space.spares_max.store(self.node.account().log_spares_max(), Ordering::Release);
-            space.is_volume_low.store(self.node.account().is_log_volume_low(), Ordering::Release);
             space.is_tight.store(self.node.account().is_tight(), Ordering::Release);
             let files_max = self.node.account().log_files_max();
             if files_max < space.files_max.swap(files_max, Ordering::AcqRel) {

@@ -439,9 +439,9 @@ fn an_idle_log_is_sealed_first_without_a_sync_and_then_left_alone() {
     let disk = MemoryVfs::new();
     let (mut log, space, mut writes) = small_log(&disk);
     disk.sync_dir(Path::new("/")).unwrap();
-    let next_step = |log: &mut LogWriter| log.seal(&space, log.seal_due_ms().unwrap()).event;
+    let next_step = |log: &mut LogWriter| log.seal(log.seal_due_ms().unwrap()).event;
     log.write(&mut writes(1), &space, 1_000);
-    assert!(log.seal(&space, 1_001).event.is_none() && !is_sealed(&disk));
+    assert!(log.seal(1_001).event.is_none() && !is_sealed(&disk));
     disk.fail(Fault::always(Op::Sync, FaultError::Eio));
     assert!(next_step(&mut log).is_none() && is_sealed(&disk));
     disk.clear_faults();
@@ -453,24 +453,14 @@ fn an_idle_log_is_sealed_first_without_a_sync_and_then_left_alone() {
     assert!((0..8).all(|seed| is_sealed(&disk.crash(seed))));
 
     log.write(&mut writes(1), &space, 9_000);
-    disk.fail(Fault::once(Op::Sync, FaultError::Enospc));
-    assert!(next_step(&mut log).is_none() && matches!(next_step(&mut log), Some(Event::LogFailed)));
-    assert!(log.has_failed_for_space() && log.seal_due_ms().is_none());
-}
+    disk.fail(Fault::always(Op::Sync, FaultError::Enospc));
+    assert!((0..4).all(|_| next_step(&mut log).is_none()) && is_sealed(&disk));
+    disk.clear_faults();
+    assert!(next_step(&mut log).is_none() && log.seal_due_ms().is_none());
+    assert!((0..8).all(|seed| is_sealed(&disk.crash(seed))));
 
-#[test]
-fn both_steps_of_a_seal_wait_while_the_volume_is_nearly_full() {
-    let disk = MemoryVfs::new();
-    let (mut log, space, mut writes) = small_log(&disk);
-    log.write(&mut writes(1), &space, 1_000);
-    for is_written in [false, true] {
-        space.is_volume_low.store(true, std::sync::atomic::Ordering::Release);
-        disk.fail(Fault::always(Op::Sync, FaultError::Enospc));
-        assert!((0..3).all(|_| log.seal(&space, log.seal_due_ms().unwrap()).event.is_none()));
-        assert_eq!(Wal::unsealed(&disk, Path::new("/wal")).unwrap().is_empty(), is_written);
-        disk.clear_faults();
-        space.is_volume_low.store(false, std::sync::atomic::Ordering::Release);
-        assert!(log.seal(&space, log.seal_due_ms().unwrap()).event.is_none());
-    }
-    assert!(log.seal_due_ms().is_none());
+    log.write(&mut writes(1), &space, 30_000);
+    disk.fail(Fault::once(Op::Sync, FaultError::Eio));
+    assert!(next_step(&mut log).is_none() && matches!(next_step(&mut log), Some(Event::LogFailed)));
+    assert!(!log.has_failed_for_space() && log.seal_due_ms().is_none());
 }

@@ -184,11 +184,6 @@ impl Account {
         }
     }
 
-    /// Returns whether the write-ahead log must avoid optional writes, because a sync that lacks space is fatal.
-    pub(crate) fn is_log_volume_low(&self) -> bool {
-        self.wal_spare() < 0 || self.is_log_volume_exhausted() || self.usage.lacks_space
-    }
-
     /// See [`Budget::log_spares`].
     pub(crate) fn log_spares_max(&self) -> u64 {
         self.budget.log_spares(self.wal_free)

@@ -12,12 +12,14 @@ use cetera_node::salvage::{Options, Salvaged, salvage};
 use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
 use cetera_rng::Rng;
 use cetera_state::version::COMPRESSION_FEATURE_LEVEL;
+use cetera_storage::vfs::memory::{Fault, FaultError, Op};
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 use cetera_storage::wal::Wal;
 
 use crate::group::harness::{Cluster, put};
 use crate::group::ownership::files;
 
+const LOG: &str = "/data/member/log";
 const WAL: &str = "/data/member/wal";
 /// The most keys that one corrupt record may cost, according to the manual.
 const LOST_KEYS_MAX: usize = 64;
@@ -327,7 +329,7 @@ fn a_salvage_names_the_keys_whose_deletion_is_lost() {
     cluster.tick(3);
     let disk = copy(&cluster.hosts[0].vfs);
     spoil(&disk, WAL, "spoiled");
-    files(&disk, "/data/member/log").keys().for_each(|path| disk.remove(path).expect("a file"));
+    files(&disk, LOG).keys().for_each(|path| disk.remove(path).expect("a file"));
     let report = salvage(&disk, Path::new("/data"), Options::default()).expect("a state").problems.join("\n");
     let named = ["deleted", "leased", "intact"].map(|key| report.contains(&format!("key \"{key}\"")));
     assert_eq!(named, [true, true, false], "{report}");
@@ -370,7 +372,7 @@ fn records_are_rebuilt_from_the_streams_after_damage_to_the_wal() {
     let disk = copy(&stopped.cluster.hosts[0].vfs);
     let (path, range) = &fields(&disk)["batch with flags 8 body"][0];
     disk.flip(path, range.start as u64, 3);
-    spoil(&disk, "/data/member/log", "/later/50");
+    spoil(&disk, LOG, "/later/50");
     assert_eq!(stopped.salvage(&disk, "both logs").0, 0);
 }
 
@@ -390,7 +392,7 @@ fn a_put_that_keeps_its_value_is_rebuilt_after_a_failed_put() {
         cluster.tick(1);
     }
     let disk = copy(&cluster.hosts[0].vfs);
-    (0..2).for_each(|_| spoil(&disk, "/data/member/log", "inherited"));
+    (0..2).for_each(|_| spoil(&disk, LOG, "inherited"));
     let salvaged = salvage(&disk, Path::new("/data"), Options::default()).expect("a state");
     assert!(salvaged.problems.is_empty() && !salvaged.corruption.is_empty(), "{:?}", salvaged.problems);
 }
@@ -400,7 +402,7 @@ fn records_are_rebuilt_from_a_damaged_wal() {
     let stopped = Stopped::new(1, false, Kept::All);
     let disk = copy(&stopped.disks[0]);
     spoil(&disk, WAL, "/pods/18");
-    spoil(&disk, "/data/member/log", "/pods/13");
+    spoil(&disk, LOG, "/pods/13");
     let corrected = copy(&stopped.disks[0]);
     let (path, range) = &fields(&corrected)["last write"][0];
     corrected.flip(path, range.start as u64 + 70, 1);
@@ -409,4 +411,147 @@ fn records_are_rebuilt_from_a_damaged_wal() {
     }
     assert_eq!(stopped.salvage(&disk, "skipped").1.problems, [""; 0]);
     assert_eq!(stopped.salvage(&corrected, "corrected").0, 0);
+}
+
+/// Returns a transaction that compares the value of `old`, and puts the key of the chosen branch, if it has one.
+fn compare_old(value: &'static str, branches: [Option<&str>; 2]) -> Request {
+    let compare = vec![pb::Compare {
+        target: pb::compare::CompareTarget::Value as i32,
+        key: "old".into(),
+        target_union: Some(pb::compare::TargetUnion::Value(value.into())),
+        ..Default::default()
+    }];
+    let operation =
+        |key| pb::RequestOp { request: put(key, value, 0).put.map(|it| pb::request_op::Request::RequestPut(*it)) };
+    let [success, failure] = branches.map(|key| Vec::from_iter(key.map(operation)));
+    Request { txn: Some(pb::TxnRequest { compare, success, failure }.into()), ..Default::default() }
+}
+
+/// Applies `requests` after a checkpoint, and damages the value of `old`, which only that checkpoint's records have.
+fn with_old_damage(members: usize, requests: Vec<Request>) -> (Stopped, MemoryVfs) {
+    let mut cluster = Cluster::new(members);
+    cluster.verified_bytes = 0;
+    (0..members).for_each(|at| cluster.restore(at, "old"));
+    cluster.restart();
+    let leader = cluster.elect(None);
+    for request in requests {
+        cluster.propose(leader, request);
+        cluster.tick(2);
+    }
+    let (keys, disks) = (served(&cluster, 0), Vec::from_iter(cluster.hosts.iter().map(|host| copy(&host.vfs))));
+    let disk = copy(&disks[0]);
+    spoil(&disk, LOG, "restored");
+    (Stopped { cluster, disks, keys }, disk)
+}
+
+fn writes_that_read_old() -> Vec<Request> {
+    vec![
+        compare_old("wrong", [Some("never"), None]),
+        compare_old("restored", [Some("then"), Some("never")]),
+        compare_old("wrong", [Some("never"), Some("else")]),
+        Request { lease_grant: Some(pb::LeaseGrantRequest { id: 7, ttl: 1 << 20 }.into()), ..Default::default() },
+        put("else", "overwritten", 7),
+        put("last", "acknowledged", 0),
+    ]
+}
+
+#[test]
+fn a_start_keeps_the_records_that_it_cannot_rebuild() {
+    let touch = pb::PutRequest { key: "old".into(), ignore_value: true, ..Default::default() };
+    // A single request is above the saved commit index.
+    let touch = vec![Request { put: Some(touch.into()), ..Default::default() }];
+    for members in [1, 3] {
+        for (requests, lost, leases) in [(writes_that_read_old(), 1, 1), (touch.clone(), 0, 0)] {
+            let (mut stopped, disk) = with_old_damage(members, requests);
+            match stopped.start(&disk) {
+                Ok(()) => assert!(members > 1 && stopped.cluster.published(0).fenced),
+                Err(error) => assert!(members == 1 && error.contains("snapshot salvage"), "{error}"),
+            }
+            let left = copy(&stopped.cluster.hosts[0].vfs);
+            assert!(files(&left, LOG) == files(&disk, LOG));
+            let (count, Salvaged { state, problems, .. }) = stopped.salvage(&left, "an old record");
+            // The history is lost too.
+            assert_eq!((count, state.leases().count(), problems.len()), (lost, leases, lost + 1), "{problems:?}");
+        }
+    }
+}
+
+#[test]
+fn a_restored_member_without_its_checkpoint_does_not_start_empty() {
+    let (mut stopped, _) = with_old_damage(1, vec![put("new", "value", 0)]);
+    let disk = copy(&stopped.disks[0]);
+    files(&disk, "/data/member/checkpoint").keys().for_each(|path| disk.remove(path).expect("a file"));
+    assert!(stopped.start(&disk).is_err_and(|error| error.contains("snapshot salvage")));
+    assert_eq!(stopped.salvage(&stopped.cluster.hosts[0].vfs, "no checkpoint").0, 0);
+}
+
+#[test]
+fn leases_that_were_granted_after_damage_to_the_wal_are_salvaged() {
+    let (stopped, _) = with_old_damage(1, writes_that_read_old());
+    let disk = copy(&stopped.disks[0]);
+    spoil(&disk, WAL, "then");
+    let (lost, salvaged) = stopped.salvage(&disk, "the WAL");
+    assert_eq!((lost, salvaged.state.leases().count()), (0, 1), "{:?}", salvaged.problems);
+}
+
+#[test]
+fn without_a_revision_log_a_salvage_keeps_the_unconditional_writes_and_names_the_others() {
+    let (_, disk) = with_old_damage(1, writes_that_read_old());
+    files(&disk, LOG).keys().for_each(|path| disk.remove(path).expect("a file"));
+    let salvaged = salvage(&disk, Path::new("/data"), Options::default()).expect("a state");
+    let named: Vec<_> = salvaged.problems.iter().filter_map(|problem| problem.split('"').nth(1)).collect();
+    assert_eq!(named, ["never", "then", "old"], "{:?}", salvaged.problems);
+    assert_eq!((records(&salvaged).len(), salvaged.state.leases().count()), (2, 1));
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn every_failed_start_gives_a_remedy_and_keeps_the_revision_log() {
+    let mut stopped = Stopped::new(1, false, Kept::Recent);
+    let mut cases = stopped.damaged(3);
+    for part in ["checkpoint/", "segment-", ".wal", "history"] {
+        for len in [None, Some(0), Some(20)] {
+            let disk = copy(&stopped.disks[0]);
+            for path in files(&disk, "/data").keys().filter(|path| path.to_string_lossy().contains(part)) {
+                len.map_or_else(|| disk.remove(path), |len| disk.open(path)?.set_len(len)).expect("a file");
+            }
+            cases.push((format!("{part} cut to {len:?}"), disk));
+        }
+    }
+    for (what, disk) in cases {
+        let started = stopped.start(&disk);
+        if let (false, Err(error)) = (looks_newer(&what, &started), started) {
+            let remedy = if what.starts_with("wal-id") { "delete this file" } else { "snapshot salvage" };
+            assert!(error.contains(remedy), "{what}: {error}");
+            let left = &stopped.cluster.hosts[0].vfs;
+            assert!(files(left, LOG) == files(&disk, LOG), "{what}");
+            salvage(left, Path::new("/data"), Options::default()).expect(&what);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_damaged_member_starts_fenced_even_if_it_cannot_record_that() {
+    let mut stopped = Stopped::new(3, false, Kept::Recent);
+    let is_chosen = |what: &str| what.starts_with("last write") || what.starts_with("record at the start");
+    for (what, mut disk) in stopped.damaged(1).into_iter().filter(|(what, _)| is_chosen(what)) {
+        stopped.start(&disk).expect(&what);
+        let cluster = &mut stopped.cluster;
+        for _ in 0..2 {
+            cluster.wipe(0);
+            disk = copy(&disk);
+            for operation in [Op::Create, Op::Rename] {
+                disk.fail(Fault::always(operation, FaultError::Enospc).path("member/wrong-state"));
+                disk.fail(Fault::always(operation, FaultError::Enospc).path("spare-marker"));
+            }
+            cluster.hosts[0].vfs = disk.clone();
+            cluster.start(0);
+            cluster.tick(60);
+            assert!(cluster.published(0).fenced, "{what}");
+        }
+        disk.clear_faults();
+        cluster.tick(300);
+        assert!(!cluster.published(0).fenced && served(cluster, 0) == stopped.keys, "{what}");
+    }
 }

@@ -111,6 +111,7 @@ pub(crate) struct Cluster {
     pub(crate) keeps_wal: bool,
     /// As the flags say, for members that start from now on.
     pub(crate) pre_vote: bool,
+    pub(crate) verified_bytes: u64,
     pub(crate) compression: bool,
     pub(crate) yields_on_stall: bool,
     pub(crate) backlog_bytes: usize,
@@ -189,6 +190,7 @@ impl Cluster {
             chunks: 0,
             keeps_wal: false,
             pre_vote: true,
+            verified_bytes: Start::default().verified_bytes,
             compression: false,
             yields_on_stall: true,
             backlog_bytes: Start::default().backlog_bytes,
@@ -239,6 +241,7 @@ impl Cluster {
             leader_priority: self.hosts[at].priority,
             duties: self.hosts[at].duties,
             pre_vote: self.pre_vote,
+            verified_bytes: self.verified_bytes,
             compression: self.compression,
             yields_on_stall: self.yields_on_stall,
             backlog_bytes: self.backlog_bytes,

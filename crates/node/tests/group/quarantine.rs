@@ -222,3 +222,16 @@ fn entries_that_are_not_known_to_be_committed_are_salvaged_by_default() {
     let committed = salvage(&vfs, Path::new("/data"), options).expect("a state");
     assert!(committed.revision == 4 && committed.problems.concat().contains("left out"), "{:?}", committed.problems);
 }
+
+#[test]
+fn a_member_that_cannot_create_a_file_stays_fenced_after_a_restart() {
+    let (mut cluster, leader, faulty) = cluster_with(1);
+    for key in ["a", "b"] {
+        cluster.hosts[faulty].vfs.fail(Fault::always(Op::Create, FaultError::Enospc));
+        fence(&mut cluster, leader, faulty, key);
+        cluster.crash(faulty);
+        cluster.start(faulty);
+        assert!(cluster.published(faulty).fenced);
+        repair(&mut cluster, faulty);
+    }
+}

@@ -139,7 +139,7 @@ fn a_follower_behind_the_on_disk_log_gets_a_snapshot() {
     assert!(cluster.chunks > 0, "a snapshot was needed");
     assert_eq!(
         names(&cluster, laggard, ""),
-        ["checkpoint", "format", "history", "lock", "log", "log.00000001", "wal", "wal-id"]
+        ["checkpoint", "format", "history", "lock", "log", "log.00000001", "spare-marker", "wal", "wal-id"]
     );
     assert_eq!(names(&cluster, laggard, "log").len(), 0, "the old log is gone");
     // It goes on like any other, and starts again from what it has.
@@ -154,7 +154,7 @@ fn a_follower_behind_the_on_disk_log_gets_a_snapshot() {
     converge(&mut cluster, laggard);
     assert_eq!(
         names(&cluster, laggard, ""),
-        ["checkpoint", "format", "history", "lock", "log", "log.00000002", "wal", "wal-id"]
+        ["checkpoint", "format", "history", "lock", "log", "log.00000002", "spare-marker", "wal", "wal-id"]
     );
     assert_eq!(names(&cluster, laggard, "checkpoint").len(), 2, "one and its copy");
 }

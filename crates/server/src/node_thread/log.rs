@@ -155,17 +155,10 @@ impl Log {
     /// Seals the idle log, and returns when to do so next.
     fn seal(&self, node: &NodeHandle) -> Option<u64> {
         let mut writer = lock(&self.writer);
-        let failure = self.follow_up(writer.seal(&self.space, clock::now_ms()));
-        let (due_ms, needs_space) = (writer.seal_due_ms(), writer.has_failed_for_space());
+        let (failure, due_ms) = (self.follow_up(writer.seal(clock::now_ms())), writer.seal_due_ms());
         drop(writer);
-        match failure {
-            Some(event) if needs_space => {
-                node.send(Event::LogAwaitsSpace);
-                node.send(event);
-                self.await_space();
-            }
-            Some(event) => node.send(event),
-            None => {}
+        if let Some(event) = failure {
+            node.send(event);
         }
         due_ms
     }

@@ -38,8 +38,13 @@ pub(crate) fn open(
 
 impl RevLog {
     /// Like [`RevLog::open`], but keeps the records after the manifest's end. The log must only be read.
-    pub fn inspect(vfs: Arc<dyn Vfs>, dir: &Path, manifest: &LogManifest) -> Result<RevLog, LogError> {
-        load(vfs, dir, RevLogOptions::default(), manifest, false)
+    pub fn inspect(
+        vfs: Arc<dyn Vfs>,
+        dir: &Path,
+        options: RevLogOptions,
+        manifest: &LogManifest,
+    ) -> Result<RevLog, LogError> {
+        load(vfs, dir, options, manifest, false)
     }
 }
 
@@ -61,7 +66,11 @@ fn load(
         let active = (truncates && at + 1 == manifest.segments.len()).then_some(options.segment_bytes);
         segments.push(Arc::new(Segment::open(&*vfs, dir, info, active)?));
     }
-    let active = segments.last().map(|last| Active { id: last.id, position: last.end(), limit: last.length });
+    let active = segments.last().filter(|_| truncates).map(|last| Active {
+        id: last.id,
+        position: last.end(),
+        limit: last.length,
+    });
     let last = manifest.last().unwrap_or_default();
     Ok(RevLog {
         vfs,

@@ -3,11 +3,14 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use super::{
-    Wal, WalContents, WalError,
+    Recovered, Wal, WalContents, WalError, WalOptions,
     format::{Position, correct_batch, correct_header},
     recover::Scope,
     segment,
@@ -37,7 +40,7 @@ impl FlippedBit {
             _ => correct_batch(&mut bytes, at, Wal::identity(vfs, dir).ok()??.salt)?,
         };
         let (offset, byte) = (at.offset + bit as u64 / 8, bytes[bit / 8]);
-        let file: Arc<dyn File> = Arc::new(Corrected { base, offset, byte });
+        let file: Arc<dyn File> = Arc::new(Corrected { base, offset, byte, is_overwritten: false.into() });
         let contents = WalContents::read(vfs, dir, Scope::Replacing(path, &file)).ok()?;
         Some(Self { path: path.to_owned(), offset, byte, contents })
     }
@@ -46,6 +49,20 @@ impl FlippedBit {
     pub fn correct(&self, vfs: &dyn Vfs) -> Result<(), WalError> {
         let write = |file: Arc<dyn File>| file.write_at(&[&[self.byte]], self.offset).and_then(|()| file.sync_data());
         vfs.open(&self.path).and_then(write).map_err(WalError::io("correct", &self.path))
+    }
+
+    /// Works like [`Wal::open`], but corrects the bit only in memory, so that the next open finds it again.
+    pub fn open(
+        &self,
+        vfs: Arc<dyn Vfs>,
+        dir: &Path,
+        options: WalOptions,
+        after: u64,
+    ) -> Result<(Wal, Recovered), WalError> {
+        let base = vfs.open(&self.path).map_err(WalError::io("open", &self.path))?;
+        let file: Arc<dyn File> =
+            Arc::new(Corrected { base, offset: self.offset, byte: self.byte, is_overwritten: false.into() });
+        Wal::open_in(Scope::Replacing(&self.path, &file), vfs, dir, options, after)
     }
 }
 
@@ -71,11 +88,12 @@ fn place(error: &WalError) -> Option<(&Path, Position)> {
     Some((file, Position { sequence: segment::sequence_of(file.file_name()?.to_str()?)?, offset }))
 }
 
-/// A read-only file with one byte replaced.
+/// A file in which reads replace one byte, until the segment is reused and a write covers it.
 struct Corrected {
     base: Arc<dyn File>,
     offset: u64,
     byte: u8,
+    is_overwritten: AtomicBool,
 }
 
 impl File for Corrected {
@@ -85,25 +103,30 @@ impl File for Corrected {
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let count = self.base.read_at(buf, offset)?;
-        if let Some(byte) = self.offset.checked_sub(offset).and_then(|at| buf.get_mut(at as usize)) {
+        if let Some(byte) = self.offset.checked_sub(offset).and_then(|at| buf.get_mut(at as usize))
+            && !self.is_overwritten.load(Ordering::Acquire)
+        {
             *byte = self.byte;
         }
         Ok(count)
     }
 
-    fn write_at(&self, _data: &[&[u8]], _offset: u64) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
+    fn write_at(&self, data: &[&[u8]], offset: u64) -> io::Result<()> {
+        self.base.write_at(data, offset)?;
+        let end = offset + data.iter().map(|slice| slice.len() as u64).sum::<u64>();
+        self.is_overwritten.fetch_or((offset..end).contains(&self.offset), Ordering::AcqRel);
+        Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
+        self.base.sync_data()
     }
 
-    fn set_len(&self, _len: u64) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.base.set_len(len)
     }
 
-    fn allocate(&self, _len: u64) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.base.allocate(len)
     }
 }

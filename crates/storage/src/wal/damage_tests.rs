@@ -52,6 +52,7 @@ fn wider_damage_leaves_the_entries_around_it() {
     for damaged in 1..=14 {
         let (vfs, mut wal) = new_log();
         fill(&mut wal, 1..=damaged);
+        wal.seal().unwrap();
         vfs.flip(&wal.active().path, wal.active().end - 100, 3);
         fill(&mut wal, damaged + 1..=14);
         wal.seal().unwrap();
@@ -82,8 +83,58 @@ fn a_seal_needs_no_new_segment_and_no_ballast() {
     wal.append_synced(&batch([entry(1, 1, wal.remaining_bytes() as usize - 84)])).unwrap();
     let used = vfs.used_bytes();
     vfs.fail(Fault::always(Op::Write, FaultError::Enospc));
-    wal.seal_synced().unwrap();
+    assert!(matches!(wal.seal_synced(), Err(WalError::NoSpace)));
     vfs.clear_faults();
     wal.seal_synced().unwrap();
     assert_eq!((is_sealed(&vfs), wal.remaining_bytes(), vfs.used_bytes()), (true, 0, used));
+}
+
+#[test]
+fn a_seal_adds_no_operation_to_the_next_append_even_in_a_new_segment() {
+    let operations = [false, true].map(|seals| {
+        let (vfs, mut wal) = new_log();
+        let append = |index| {
+            let before = vfs.ops();
+            fill(&mut wal, index..=index);
+            let count = vfs.ops() - before;
+            if seals {
+                wal.seal().unwrap();
+            }
+            let (copy, found) = Wal::open(Arc::new(vfs.crash(index)), dir(), options(), 0).unwrap();
+            assert_eq!((copy.last_index(), found.torn), (index, None));
+            count
+        };
+        (1..=20).map(append).collect::<Vec<_>>()
+    });
+    assert_eq!(operations[0], operations[1]);
+}
+
+#[test]
+fn a_seal_whose_sync_lacks_space_is_written_again_and_costs_no_entry() {
+    let (vfs, mut wal) = new_log();
+    for index in 1..=30 {
+        fill(&mut wal, index..=index);
+        vfs.fail(Fault::once(Op::Sync, FaultError::Enospc));
+        assert!(matches!(wal.seal_synced(), Err(WalError::NoSpace)));
+        if index % 2 == 1 {
+            wal.seal_synced().unwrap();
+            assert!(is_sealed(&vfs.crash(index)));
+        }
+        assert_eq!(reopen(&vfs.crash(index)).last_index(), index);
+    }
+}
+
+#[test]
+fn a_segment_with_a_bit_corrected_in_memory_can_be_reused() {
+    let (vfs, mut wal) = new_log();
+    fill(&mut wal, 1..=2);
+    vfs.flip(&wal.active().path, 4096 + 300, 1);
+    let bit = FlippedBit::find(&vfs, dir(), &Wal::inspect(&vfs, dir()).err().unwrap()).unwrap();
+    let mut wal = bit.open(Arc::new(vfs.clone()), dir(), options(), 0).unwrap().0;
+    assert!(Wal::inspect(&vfs, dir()).is_err() && wal.reader().read_after(0).is_ok());
+    for index in 3..=40 {
+        fill(&mut wal, index..=index);
+        assert_eq!(wal.reader().read_after(index - 1).unwrap(), [entry(index, 1, 500)]);
+        wal.release(index).unwrap();
+    }
 }

@@ -16,6 +16,7 @@ use super::{
         read_batch, read_batch_header,
     },
     reader::Map,
+    seal,
     segment::{self, Segment},
 };
 use crate::vfs::{File, Vfs};
@@ -205,6 +206,8 @@ impl Reader {
     fn link(&mut self, found: &Segment, first: &Batch<'_>) -> Result<(), WalError> {
         let previous = first.header.synced;
         match self.cursor {
+            // Only a seal was found after the damage in the previous segment.
+            Some(cursor) if cursor.epoch == seal::EPOCH => {}
             Some(cursor) if cursor.at == previous && cursor.continues(first) => return Ok(()),
             Some(cursor) if previous.sequence == cursor.at.sequence && previous.offset > cursor.at.offset => {
                 // The older segment was synced to its end, but its chain of batches stops earlier.
@@ -318,8 +321,8 @@ impl Reader {
             });
         };
         let (Some(cursor), Some(last)) = (self.cursor, self.chain.last()) else {
-            let file = self.strays.first().expect("a segment was read, and it is not in the chain");
-            return Err(corrupt(&file.path, file.end, "the first batch is corrupt or missing"));
+            let (file, offset) = self.strays.first().map_or((dir, 0), |stray| (&stray.path, stray.end));
+            return Err(corrupt(file, offset, "the first batch is corrupt or missing"));
         };
         let (sequence, offset) = self.claims.last_key_value().expect("a batch was read, and each has a claim");
         let synced = Position { sequence: *sequence, offset: *offset };

@@ -83,7 +83,11 @@ impl Log {
 
 impl Host {
     pub(crate) fn log_awaits_space(&self) -> bool {
-        self.process.as_ref().is_some_and(|process| !process.log.space.has(0))
+        self.log_lacks(0)
+    }
+
+    pub(crate) fn log_lacks(&self, bytes: u64) -> bool {
+        self.process.as_ref().is_some_and(|process| !process.log.space.has(bytes))
     }
 
     pub(super) fn enqueue_writes(&mut self, writes: impl Into<VecDeque<WalWrite>>, core: &mut Core) {
@@ -216,7 +220,7 @@ impl Host {
         if log.seal_us.take_if(|at_us| *at_us <= core.now_us).is_none() || !log.is_idle() {
             return;
         }
-        match log.writer.seal(&log.space, now_ms).event {
+        match log.writer.seal(now_ms).event {
             _ if self.disk.has_stopped() => {}
             Some(failure) => self.send(failure, core),
             None => self.schedule_seal(core),
