@@ -76,9 +76,12 @@ allowances! {
     /// The status of a member that shares its timeline unknowingly is checked only after the recovery period.
     ContestedClaim = "contested-claim" after [SecondHistory, StoreFailure],
     /// A member that is not the only writer of its timeline vouches only for the revision that it reports.
-    OutdatedClaim = "outdated-claim" after [SecondHistory, StoreFailure],
+    OutdatedClaim = "outdated-claim" after [SecondHistory, StoreFailure, SmallVolume],
     /// Nothing commits while no quorum can log the puts that were already admitted.
     QuorumBlocked = "quorum-blocked" after [VanishedSpace],
+    /// A login is a log entry, as in etcd, so a member that cannot follow the log serves only clients that have a
+    /// token.
+    BlockedLogin = "blocked-login" after [SmallVolume],
     /// A member that does not compress while others do may be full alone, and need a larger volume.
     FullAlone = "full-alone" after [SmallVolume],
     /// A reverted member may exit with the error that names an old copy.

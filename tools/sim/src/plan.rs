@@ -102,7 +102,7 @@ impl Plan {
             compression: self.compression || compression,
             limits: self.limits || limits,
             backup: self.backup || backup,
-            users: self.users || users && !self.is_scripted(),
+            users: self.users || users,
             replicas,
             // A wide-area run assigns the priorities that it checks.
             priorities: priorities && !self.networks,
@@ -115,6 +115,11 @@ impl Plan {
     /// Whether a script drives the run, instead of random clients and faults.
     pub(crate) fn is_scripted(&self) -> bool {
         self.runbook || self.networks || self.volumes
+    }
+
+    /// The token TTL of a scripted run with auth. Its checks expect single requests to succeed, so no token expires.
+    pub(crate) fn lasting_token_ms(&self) -> Option<u64> {
+        self.users.then_some(3_600_000)
     }
 
     /// The runbook of a seed. The seed also selects the size of the first cluster.

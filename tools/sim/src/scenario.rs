@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use cetera_bugs::Bug;
-use cetera_check::generate::shared_text;
+use cetera_check::generate::{rights::ROOT, shared_text};
 use cetera_check::history::{Outcome, Request, Response, WatchMessage};
 use cetera_proto::etcdserverpb as pb;
 use cetera_services::hub::HubOptions;
@@ -266,6 +266,22 @@ impl Script {
                 _ => self.wait_us(20_000),
             }
         }
+    }
+
+    /// Enables auth if the run has drawn it, and logs in to every member. The cluster must be healthy.
+    pub(crate) fn enable_drawn_auth(&mut self) -> Result<(), ScriptError> {
+        if self.world.core.options.token_ttl_ms.is_none() {
+            return Ok(());
+        }
+        for request in enable_auth() {
+            self.until("auth is enabled", |script| match script.call(0, request.clone()) {
+                Ok(Outcome::Done(_)) => true,
+                // A leader change can hide the outcome of an earlier attempt.
+                Ok(Outcome::Refused(why)) => why.contains("already exists"),
+                _ => false,
+            })?;
+        }
+        self.others(&[]).into_iter().try_for_each(|member| self.call_with_retry(member, &get("key-0")).map(drop))
     }
 
     /// Returns a unique value.
@@ -574,6 +590,18 @@ impl Script {
             println!("{line}");
         }
     }
+}
+
+/// Returns the requests that add the root user and enable auth.
+pub(crate) fn enable_auth() -> [Request; 3] {
+    let user = pb::AuthUserAddRequest { name: ROOT.into(), password: ROOT.into(), ..Default::default() };
+    let grant = pb::AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() };
+    let requests = [
+        pb::InternalRaftRequest { auth_user_add: Some(user.into()), ..Default::default() },
+        pb::InternalRaftRequest { auth_user_grant_role: Some(grant.into()), ..Default::default() },
+        pb::InternalRaftRequest { auth_enable: Some(pb::AuthEnableRequest {}), ..Default::default() },
+    ];
+    requests.map(|request| Request::Auth(request.into()))
 }
 
 impl Options {

@@ -89,6 +89,7 @@ impl Volumes {
             sync_us: rng.pick(&[(100, 300), (500, 10_000)]),
             job_us: rng.pick(&[(1_000, 5_000), (5_000, 200_000)]),
             stream_budget_bytes: 1 << 20,
+            token_ttl_ms: plan.lasting_token_ms(),
             ..Options::healthy(voters)
         };
         let mut script = Script::new(World::with(plan, options));
@@ -103,6 +104,7 @@ impl Volumes {
             self.script.add_as(machine, replica_id(self.rng.bits()), true)?;
         }
         self.script.wait_until_serving()?;
+        self.script.enable_drawn_auth()?;
         for machine in 0..self.machines {
             self.resize(machine, LARGE_BYTES);
             match self.file_system {

@@ -77,6 +77,7 @@ impl WideArea {
             checkpoint_log_bytes: 1 << 20,
             hub: Default::default(),
             stream_budget_bytes: 1 << 20,
+            token_ttl_ms: plan.lasting_token_ms(),
             ..Options::healthy(voters)
         };
         let mut script = Script::new(World::with(plan, options));
@@ -97,6 +98,7 @@ impl WideArea {
             self.script.add_as(machine, replica_id(self.rng.bits()), true)?;
         }
         self.script.wait_until_serving()?;
+        self.script.enable_drawn_auth()?;
         self.script.watch(self.machines - 1, everything_from(1), None);
         self.await_placement()?;
         for _ in 0..self.rng.pick(&[1, 1, 1, 2]) {

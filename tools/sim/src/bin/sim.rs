@@ -92,13 +92,13 @@ impl Args {
         if this.members.is_some_and(|members| !(1..=5).contains(&members)) {
             return Err("--members must be between 1 and 5".to_owned());
         }
-        let shapes_faults = !this.without.is_empty() || this.clients.is_some() || this.users || this.shrink;
+        let shapes_faults = !this.without.is_empty() || this.clients.is_some() || this.shrink;
         if this.runbooks
             && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
         {
             return Err(
                 "--runbooks, --auto, --networks and --volumes take only --backup, --compression, --limits, --plain, \
-                 --seed, --first, --count, --trace, --twice, --plant and --threads"
+                 --users, --seed, --first, --count, --trace, --twice, --plant and --threads"
                     .to_owned(),
             );
         }

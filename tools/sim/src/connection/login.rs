@@ -56,6 +56,10 @@ impl Connections {
         }
     }
 
+    pub(crate) fn has_logged_in(&self, conn: Conn) -> bool {
+        matches!(self.get(conn).login, Login::Done(_))
+    }
+
     pub(crate) fn is_login(&self, conn: Conn, call: u64) -> bool {
         matches!(&self.get(conn).login, Login::InFlight { call: login, .. } if *login == call)
     }

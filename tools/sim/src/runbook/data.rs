@@ -158,11 +158,9 @@ impl Runbook {
 
     pub(super) fn enable_auth(&mut self, machine: usize) -> Step {
         self.note("enable-auth", machine);
-        let user = pb::AuthUserAddRequest { name: ROOT.into(), password: ROOT.into(), ..Default::default() };
-        self.change_auth(machine, |request| request.auth_user_add = Some(user.into()))?;
-        let grant = pb::AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() };
-        self.change_auth(machine, |request| request.auth_user_grant_role = Some(grant.into()))?;
-        self.change_auth(machine, |request| request.auth_enable = Some(pb::AuthEnableRequest {}))?;
+        for request in crate::scenario::enable_auth() {
+            self.request(machine, &request)?;
+        }
         self.cluster.model.users.insert(ROOT.into(), vec![ROOT.into()]);
         self.cluster.model.auth_enabled = true;
         Ok(())

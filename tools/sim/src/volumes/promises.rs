@@ -13,6 +13,8 @@ use crate::scenario::{ScriptError, put};
 const DETECTION_US: u64 = 4 * SECOND_US;
 /// The reserve of an empty store.
 const RESERVE_BYTES_MIN: u64 = SEGMENT_BYTES + 2 * WAL_SEGMENT_BYTES;
+/// An upper bound on the space that a login takes in the log.
+const LOGIN_BYTES: u64 = 384;
 
 impl Volumes {
     /// Checks that every member serves reads, and that the room of a quorum decides on the puts through any member.
@@ -23,6 +25,9 @@ impl Volumes {
         for machine in 0..self.machines {
             let read = pb::RangeRequest { key: "/probe".into(), serializable: true, ..Default::default() };
             if self.script.call_with_retry(machine, &Request::Range(read)).is_err() {
+                if self.excuses_login(machine) {
+                    continue;
+                }
                 let error = ScriptError(format!("m{machine} serves no reads"));
                 // As in etcd, a member that has space opens its port only once it has committed its attributes.
                 return if self.asks_for_space(machine) { Err(error) } else { self.excuse_if_blocked(error) };
@@ -45,6 +50,18 @@ impl Volumes {
             self.note(if is_done { "put-admitted" } else { "put-failed" }, machine);
         }
         Ok(())
+    }
+
+    /// Returns whether the client needs a token from a member that says that it lacks the space to follow the log.
+    fn excuses_login(&mut self, machine: usize) -> bool {
+        let conn = self.script.conn(machine);
+        let core = &self.script.world.core;
+        core.options.token_ttl_ms.is_some()
+            && !core.connections.has_logged_in(conn)
+            && self.script.world.hosts[machine].is_serving()
+            && self.asks_for_space(machine)
+            && (!self.is_current(machine) || self.script.world.hosts[machine].log_lacks(LOGIN_BYTES))
+            && self.script.allowances().grant(Allowance::BlockedLogin)
     }
 
     /// Waits until a quorum has deleted the keys of the abandoned leases.
