@@ -63,9 +63,9 @@ impl Target {
             (*last, *finished) = (thread.join().ok().flatten().or(last.take()), Some(Instant::now()));
         }
         if thread.is_none() && finished.is_none_or(|at| at.elapsed() >= INSPECTION_INTERVAL) {
-            let store = Arc::clone(&self.store);
+            let (store, directory) = (Arc::clone(&self.store), self.directory.clone());
             let read = move || {
-                let reading = find(store.as_ref()).and_then(|archive| {
+                let reading = find(store.as_ref(), directory.as_deref()).and_then(|archive| {
                     let Some(archive) = archive else { return Ok(Reading::default()) };
                     let end = restore::latest(&archive).map_err(|error| error.to_string())?;
                     Ok(Reading { end, watch: Some(Watch::begin(&archive)) })
@@ -82,10 +82,9 @@ impl Target {
 
     /// Returns `None` if no cluster has written to the store.
     pub(crate) fn find_archive(&self) -> Result<Option<Archive>, String> {
-        let archive = find(self.store.as_ref())?;
+        let archive = find(self.store.as_ref(), self.directory.as_deref())?;
         // A mount point that lacks its file system is empty too.
         if let (None, Some(dir)) = (&archive, &self.directory) {
-            super::mounts::require_mounted(dir)?;
             let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
             writable
                 .map_err(|error| format!("{} is empty and not writable; is it mounted? ({error})", dir.display()))?;
@@ -155,7 +154,9 @@ impl Target {
     }
 }
 
-fn find(store: &dyn Store) -> Result<Option<Archive>, String> {
+fn find(store: &dyn Store, directory: Option<&Path>) -> Result<Option<Archive>, String> {
+    // A bare mount point may hold an outdated archive.
+    directory.map_or(Ok(()), super::mounts::require_mounted)?;
     let archive = Archive::find(store).map_err(|error| error.to_string())?;
     refuse_substitute(store).map(|()| archive)
 }

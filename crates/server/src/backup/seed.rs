@@ -50,6 +50,7 @@ impl Seed {
         log::info!("restoring the data for a new cluster");
         let snapshot = match self {
             Seed::Archive { location, point, key_file } => {
+                location.directory().as_deref().map_or(Ok(()), super::mounts::require_mounted)?;
                 let store = cetera_backup::open(location, Access::Read)?;
                 let cipher = key_file.as_deref().map(cetera_backup::load_keys).transpose()?;
                 let reader = Reader {
