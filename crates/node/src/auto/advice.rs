@@ -25,13 +25,22 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
         !holders.is_empty() && reports.iter().any(|voter| holders.iter().all(|holder| test(voter, holder)))
     };
     if replaces_all(is_restoring) {
-        let blocked =
-            names_of(reports.iter().filter(|it| it.phase() == Phase::Empty && !it.is_replica() && !is_on_track(it)));
+        let held_up = reports.iter().filter(|it| it.phase() == Phase::Empty && !it.is_replica() && !is_on_track(it));
+        let blocked = names_of(held_up.clone());
         if !blocked.is_empty() {
-            return format!(
+            let mut advice = format!(
                 "The continuous backup has all data of {names}, but its restore is held up on {blocked}. Keep {names} \
-                 running, and run every voter with the same --backup-url and with --backup-auto-restore."
+                 running, and see the status and the log of {blocked} for the reason."
             );
+            // The status of these voters only repeats this advice.
+            let unaware = names_of(held_up.filter(|it| it.problem.starts_with(NO_QUORUM)));
+            if !unaware.is_empty() {
+                advice += &format!(
+                    " That backup has not been found by {unaware} yet. If this lasts and the log has no error, check \
+                     that every voter has the same --backup-url."
+                );
+            }
+            return advice;
         }
         return format!(
             "The voters are restoring the continuous backup, and no reachable member has newer data. Keep {names} \

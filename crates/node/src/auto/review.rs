@@ -81,6 +81,8 @@ pub fn is_rival(own: &Report, urls: &[String], peer: &Report) -> bool {
     let are_restored = own.history().is_restored() && peer.history().is_restored();
     let is_sibling =
         peer.cluster_id == own.cluster_id || are_restored && (peer.origin == own.origin || peer.members.len() == 1);
+    // The list of a larger cluster may still name a removed host, which is free to run a copy.
+    let is_sibling = is_sibling && own.members.len() <= peer.members.len();
     // All directories that etcd's tool restores have the same history.
     let is_twin = peer.member_id == own.member_id && peer.name != own.name;
     peer.leader != 0 && if peer.shares_history(own) { is_twin } else { is_sibling || peer.lists(urls) }

@@ -436,6 +436,9 @@ fn the_advice_does_not_interrupt_a_restore() {
 fn a_rival_lists_the_member_or_was_recovered_like_it() {
     let sole = |id| Report { members: vec![Listed::of(&member(id))], cluster_id: id, origin: 77, ..report(id, id) };
     assert!(is_rival(&sole(1), &member(1).peer_urls, &report(2, 2)));
+    for copy in [sole(4), Report { origin: 78, ..sole(4) }, Report { cluster_id: CLUSTER, origin: 78, ..sole(4) }] {
+        assert!(!is_rival(&Report { origin: 77, ..report(1, 1) }, &member(1).peer_urls, &copy), "{copy:?}");
+    }
     for (peer, expected) in [
         (report(2, 2), false),
         (Report { origin: 78, ..report(2, 2) }, false),
@@ -455,9 +458,14 @@ fn a_restore_counts_as_running_only_if_no_voter_holds_it_up() {
     let holder = report(1, 0);
     let backup = Some(BackupEnd::of(&holder, 0, 9, 0));
     let ready = Report { backup, origin: 77, problem: advice::READY.into(), ..request("m2", "http://m2") };
-    for (problem, text) in [(advice::PREPARING, "are restoring"), (advice::NO_QUORUM, "held up on m3.")] {
+    for (problem, text) in [
+        (advice::PREPARING, "are restoring"),
+        (advice::NO_QUORUM, "held up on m3."),
+        ("It cannot restore the backup.", "the log of m3"),
+    ] {
         let third = Report { problem: problem.into(), ..request("m3", "http://m3") };
         let advice = advice::recovery_advice(&[&holder, &ready, &third]);
+        assert_eq!(advice.contains("--backup"), problem == advice::NO_QUORUM, "{advice}");
         assert!(advice.contains(text), "{advice}");
     }
 }

@@ -206,8 +206,9 @@ conditions! {
         message: "It is in conflict with peers in its --initial-cluster, which run a different cluster with a quorum, \
             so clients can write to two separate stores.",
         remedy: "If only this member was restored, stop it, move its data aside and replace it. If each member is a \
-            cluster of its own, restore them all from one snapshot with the full --initial-cluster. Otherwise, stop \
-            the other cluster, or correct --initial-cluster. Its log names the peer.",
+            cluster of its own, first save a snapshot of each, because their writes differ. Then restore them all \
+            from one snapshot with the full --initial-cluster. Otherwise, stop the other cluster, or correct \
+            --initial-cluster. Its log names the peer.",
         rationale: "It keeps serving and stays ready, because it may be the first member of a deliberate restore.",
         health: Some("CLUSTER CONFLICT"),
         waivers: &["serializable=true"],
