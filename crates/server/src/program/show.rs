@@ -38,11 +38,19 @@ pub fn main(arguments: &[OsString]) -> i32 {
             print(&table(&config.flags));
             let checked = Pod::from_env(&config).and_then(|pod| preflight::dry_run(config, pod.is_some()));
             let Err(error) = checked else { return 0 };
-            eprint(&format!("Error: the server would not start: {}\n", cetera_formats::message(&error)));
+            eprint(&format!("Error: {}\n", explain(&cetera_formats::message(&error))));
             1
         }
         Err(stop) => report_stop(&stop, &notes),
     }
+}
+
+/// Describes a failed check. A permission error proves nothing about a server that runs as another user.
+fn explain(error: &str) -> String {
+    if error.to_ascii_lowercase().contains("permission denied") {
+        return format!("the current user cannot access a file: {error}\nHint: run this command as the server's user");
+    }
+    format!("the server would not start: {error}")
 }
 
 /// Lists the values by source, with the defaults last.
@@ -70,6 +78,13 @@ fn table(values: &Values) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_permission_error_does_not_predict_a_failed_start() {
+        let text = |errno| explain(&std::io::Error::from(errno).to_string());
+        assert!(text(rustix::io::Errno::ACCESS).starts_with("the current user cannot access"));
+        assert!(text(rustix::io::Errno::NOENT).starts_with("the server would not start"));
+    }
 
     #[test]
     fn each_value_is_listed_under_its_source() {
