@@ -182,6 +182,8 @@ pub enum Note {
     LaterDocuments,
     /// A flag that was given a malformed value, and a description of the valid ones, which etcd's error lacks.
     Expected(&'static str, &'static str),
+    /// An ignored variable that would disable a TLS check with a spelling such as `yes`.
+    NeedsTrue(String),
 }
 
 impl Values {

@@ -481,6 +481,10 @@ pub fn log_note(note: &Note) {
             "value" = value
         ),
         Note::Expected(..) => {}
+        Note::NeedsTrue(variable) => log::warning!(
+            "ignoring an environment variable; write `true` to disable this TLS check",
+            "environment-variable" = variable
+        ),
         Note::LaterDocuments => {
             log::warning!("ignoring everything after the first YAML document in the configuration file")
         }

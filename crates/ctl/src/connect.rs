@@ -323,6 +323,14 @@ fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 
+/// Keeps a spelling that etcdctl ignores from disabling a TLS check. The other `insecure-*` flags default to true.
+fn check_variable(flag: &str, value: &str) -> Result<(), String> {
+    if flag == "insecure-skip-tls-verify" && go::parse_bool(value) == Ok(true) && go::parse_go_bool(value).is_err() {
+        return Err("write `true` to disable this TLS check".to_owned());
+    }
+    Ok(())
+}
+
 /// Fills in unset flags from `ETCDCTL_*` variables. Returns the variables with invalid values, which etcdctl ignores.
 pub(crate) fn apply_environment(flags: &mut Values) -> Vec<String> {
     let mut invalid = Vec::new();
@@ -332,7 +340,7 @@ pub(crate) fn apply_environment(flags: &mut Values) -> Vec<String> {
             && flags.find(flag.name).is_some()
             && let Ok(value) = std::env::var(&name)
             && !value.is_empty()
-            && let Err(error) = flags.set(flag.name, &value)
+            && let Err(error) = check_variable(flag.name, &value).and_then(|()| flags.set(flag.name, &value))
         {
             invalid.push(format!("{name}: {error}"));
         }

@@ -107,6 +107,21 @@ fn every_server_flag_variable_and_key() {
     }
 }
 
+#[test]
+fn a_spelling_that_was_ignored_does_not_disable_a_tls_check() {
+    let store = Store::start(super::CETERA.as_ref());
+    for (text, is_applied) in [("true", true), ("1", true), ("yes", false), ("ON", false), ("tRue", false)] {
+        let get = "cetera get k --debug --dial-timeout=50ms --command-timeout=50ms 2>&1 || :";
+        let client = store.ok(&format!("ETCDCTL_INSECURE_SKIP_TLS_VERIFY={text} {get}"));
+        assert!(client.contains(&format!("SKIP_TLS_VERIFY={}", if is_applied { text } else { "false" })), "{client}");
+        let server =
+            store.ok(&format!("ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION={text} cetera config show 2>&1"));
+        let row = server.lines().find(|line| line.starts_with("peer-skip-client-san-verification")).unwrap();
+        assert_eq!(row.ends_with("true"), is_applied, "{row}");
+        assert_eq!([client, server].map(|output| output.contains("write `true`")), [!is_applied; 2], "{text}");
+    }
+}
+
 fn walk(path: &[&'static Command]) {
     use cetera_args::Kind;
 

@@ -38,6 +38,14 @@ impl Values {
                 notes.push(unrecognized(&variable, &text));
                 continue;
             }
+            // Older releases ignore this spelling, and an upgrade must not disable a TLS check.
+            if name == "experimental-peer-skip-client-san-verification"
+                && cetera_formats::parse_bool(&text) == Ok(true)
+                && cetera_formats::parse_go_bool(&text).is_err()
+            {
+                notes.push(Note::NeedsTrue(variable));
+                continue;
+            }
             match self.apply(target, &text, Origin::Environment, notes) {
                 Ok(()) if target.is_ignored() => {}
                 Ok(()) => {

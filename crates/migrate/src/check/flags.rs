@@ -183,6 +183,9 @@ fn report(subject: &str, values: Option<&Values>, notes: &[Note], findings: &mut
                 warn(format!("--{name} is ignored because --config-file is set."), "Move it to the file or remove it.");
             }
             Note::Shadowed(name) => warn(format!("{name} is ignored because its flag is set."), "Remove one of them."),
+            Note::NeedsTrue(name) => {
+                warn(format!("Cetera ignores the variable {name}."), "Write `true` to disable this TLS check.")
+            }
             Note::NeedsPeerTls(name) => {
                 warn(format!("--{name} is ignored without peer TLS."), "Configure peer TLS, or remove the flag.");
             }
