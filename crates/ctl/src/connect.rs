@@ -393,17 +393,25 @@ fn credentials(flags: &Values) -> Result<Credentials, Exit> {
     if !token.is_empty() {
         return Ok((None, Some(token.to_string())));
     }
-    Ok((user_and_password(user, password, "Password: ")?, None))
+    Ok((user_and_password(user, password, "Password: ", "ETCDCTL_PASSWORD")?, None))
 }
 
 /// Resolves a `name[:password]` flag and its password flag, and prompts if neither has the password.
-pub(crate) fn user_and_password(user: &str, password: &str, ask: &str) -> Result<Option<(String, String)>, Exit> {
+pub(crate) fn user_and_password(
+    user: &str,
+    password: &str,
+    ask: &str,
+    source: &str,
+) -> Result<Option<(String, String)>, Exit> {
     if user.is_empty() {
         return Ok(None);
     }
     let (name, password) = match (password, user.split_once(':')) {
         ("", Some((name, password))) => (name, password.to_string()),
-        ("", None) => (user, prompt::password(ask)?),
+        ("", None) => {
+            let explain = |exit: Exit| exit.hint(format_args!("to log in without a prompt, set {source}"));
+            (user, prompt::password(ask).map_err(explain)?)
+        }
         (password, _) => (user, password.to_string()),
     };
     Ok(Some((name.to_string(), password)))

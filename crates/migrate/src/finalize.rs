@@ -76,7 +76,10 @@ async fn finalize(session: &Session, findings: &mut Findings) -> Option<bool> {
             add_refusal(&error.message, findings);
             return None;
         }
-        _ if is_denied(&error) => ("permission", CREDENTIALS),
+        _ if is_denied(&error) => {
+            cetera_ctl::connect::hint::blame(Some(&error));
+            ("permission", CREDENTIALS)
+        }
         _ => ("outcome-unknown", "Run `cetera migrate finalize` again; repeating it is harmless."),
     };
     findings.add(Blocker, code, "", &format!("{}.", error.message.trim_end_matches('.')), remedy);

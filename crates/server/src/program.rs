@@ -150,6 +150,7 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
     }
     config.log_notes(notes);
     let directories = [config.data_dir.clone(), config.flags.text("wal-dir").into()];
+    let is_log_hidden = config.log_outputs.iter().all(|output| log::is_file(output));
     match serve(config).map_err(|error| ownership::explain(error, &directories)) {
         Ok(()) => 0,
         Err(error) => {
@@ -161,6 +162,10 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
                     log::fatal!("server failed", "error" = error, "hint" = hint);
                 }
                 None => log::fatal!("server failed", "error" = error),
+            }
+            if is_log_hidden && !is_called_etcd() {
+                log::flush();
+                eprint(&format!("Error: {error}\n"));
             }
             1
         }

@@ -250,6 +250,48 @@ fn a_hint_repeats_the_typed_name_and_the_connection_flags() {
 }
 
 #[test]
+fn a_missing_password_names_its_setting() {
+    let store = Store::start(CETERA.as_ref());
+    store.reports("cetera get k --user=ann", 128, "\nHint: to log in without a prompt, set ETCDCTL_PASSWORD\n");
+    store.reports("cetera make-mirror unix:none --dest-user=ann", 128, "set --dest-password\n");
+    assert!(!store.run("etcdctl get k --user=ann", 128).1.contains("Hint"));
+}
+
+#[test]
+fn a_server_that_logs_to_a_file_also_prints_its_failure() {
+    let (store, taken) = (Store::without_server(), std::net::TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let (client, peer) = (taken.local_addr().expect("an address"), free_address());
+    let flags = format!("--{{listen,advertise}}-client-urls=http://{client} --listen-peer-urls=http://{peer}");
+    store.reports(&format!("cetera {flags} --log-outputs=log"), 1, "address already in use\nHint: free the port");
+    for command in ["etcd --log-outputs=log", "cetera --log-outputs=log,stderr"] {
+        assert!(!store.run(&format!("{command} {flags}"), 1).1.contains("Error: "), "{command}");
+    }
+}
+
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn migrate_explains_a_missing_root_role() {
+    let store = Store::start(&etcd_program("etcd"));
+    store.restrict();
+    for command in ["migrate check --user=ann:pw", "migrate status --user=ann:pw"] {
+        assert!(hint(&store, command, "permission denied").contains("lacks the root role"), "{command}");
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_remedy_uses_the_typed_name() {
+    let store = Store::start(CETERA.as_ref());
+    store.ok(&format!("ln -s cetera kv; kv member add new --learner --peer-urls=http://{}", free_address()));
+    for (command, name) in [("kv status", "kv"), ("kv migrate status", "kv"), ("etcdctl status", "etcdctl")] {
+        eventually(command, || {
+            let text = store.ok(&format!("{command} || true"));
+            if text.contains(&format!("`{name} member remove")) { Ok(()) } else { Err(text) }
+        });
+    }
+}
+
+#[test]
 fn the_tools_log_no_json() {
     let store = Store::start(CETERA.as_ref());
     let (_, log) = store.run("ETCDCTL_NOPE=pw cetera snapshot save f; cetera util snapshot restore f", 0);

@@ -68,7 +68,12 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let flags = &invocation.flags;
     let [cert, key, cacert] = ["dest-cert", "dest-key", "dest-cacert"].map(|name| flags.text(name));
     let tls = tls(cert, key, cacert, flags.bool("dest-insecure-transport"), false)?;
-    let user = user_and_password(flags.text("dest-user"), flags.text("dest-password"), "Destination Password: ")?;
+    let user = user_and_password(
+        flags.text("dest-user"),
+        flags.text("dest-password"),
+        "Destination Password: ",
+        "--dest-password",
+    )?;
     let session = Session::open(invocation)?;
     session.warn_without_server();
     let (destination, target) = session.other_cluster_client(&String::from_utf8_lossy(destination), user, tls)?;

@@ -46,7 +46,13 @@ impl Cluster {
             let verdict = match sample {
                 Ok(sample) if hashed.len() > 1 || is_alone => judge(sample, &hashed),
                 Ok(_) => Hash::NotCompared,
-                Err(error) if is_denied(&error) => Hash::Denied,
+                Err(error) if is_denied(&error) => {
+                    // A failed login explains the denial better.
+                    if member.hash == Hash::NotCompared && self.login_error.is_none() {
+                        cetera_ctl::connect::hint::blame(Some(&error));
+                    }
+                    Hash::Denied
+                }
                 Err(error) => Hash::Failed(error.message),
             };
             // A Cetera member's continuous comparison stands unless this one found a difference.
