@@ -52,15 +52,6 @@ pub fn as_typed(text: &str) -> String {
     out
 }
 
-/// Rewrites the commands in backticks in a remedy with the name that was typed, because etcd's tools may be absent.
-pub fn remedy_as_typed(text: &str) -> String {
-    let Some(Program { name, .. }) = PROGRAM.get() else { return text.to_owned() };
-    let own = format!("`{name} ");
-    // Only etcdctl accepts this abbreviation.
-    let text = text.replace("`etcdctl compact`", "`etcdctl compaction`");
-    text.replace("`cetera ", &own).replace("`etcdctl ", &own).replace("`etcdutl ", &format!("{own}util "))
-}
-
 /// Returns the words that run the last command of `path`, such as `cetera ctl lease grant`.
 pub fn full_name(path: &[&'static Command]) -> String {
     let root = match PROGRAM.get() {

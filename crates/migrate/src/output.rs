@@ -6,7 +6,6 @@
 use std::fmt::Write as _;
 
 use cetera_args::exit::Exit;
-use cetera_args::program::remedy_as_typed;
 pub(crate) use cetera_args::report::bytes;
 use cetera_args::report::json_line;
 use cetera_formats::{redact, report_line};
@@ -59,7 +58,7 @@ impl Text {
     /// Adds wrapped text after `label`, with a hanging indent. A command in backticks is never split.
     pub(crate) fn paragraph(&mut self, label: &str, text: &str) {
         let mut is_quoted = false;
-        let text = report_line(&remedy_as_typed(text));
+        let text = report_line(text);
         let words = text.split(|c| {
             is_quoted ^= c == '`';
             c == ' ' && !is_quoted

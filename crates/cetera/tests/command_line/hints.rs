@@ -279,19 +279,6 @@ fn migrate_explains_a_missing_root_role() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
-fn a_remedy_uses_the_typed_name() {
-    let store = Store::start(CETERA.as_ref());
-    store.ok(&format!("ln -s cetera kv; kv member add new --learner --peer-urls=http://{}", free_address()));
-    for (command, name) in [("kv status", "kv"), ("kv migrate status", "kv"), ("etcdctl status", "etcdctl")] {
-        eventually(command, || {
-            let text = store.ok(&format!("{command} || true"));
-            if text.contains(&format!("`{name} member remove")) { Ok(()) } else { Err(text) }
-        });
-    }
-}
-
-#[test]
 fn the_tools_log_no_json() {
     let store = Store::start(CETERA.as_ref());
     let (_, log) = store.run("ETCDCTL_NOPE=pw cetera snapshot save f; cetera util snapshot restore f", 0);

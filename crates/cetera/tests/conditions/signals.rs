@@ -182,15 +182,12 @@ pub(super) fn compare_status(endpoints: &str) -> Outcome<Vec<Condition>> {
     let (code, text) = command(endpoints, &["status", "--fail-on=warning"]);
     let fails = severities.iter().any(|it| *it >= Severity::Warning);
     same("the exit code of `status --fail-on=warning`", code, Some(fails.into()))?;
-    let renamed = |text: &str| {
-        text.replace(" compact`", " compaction`").replace("`etcdctl ", "`cetera ").replace("`etcdutl ", "`cetera util ")
-    };
-    same("the first line of `status`", text.lines().next(), Some(renamed(summary).as_str()))?;
+    same("the first line of `status`", text.lines().next(), Some(summary))?;
     // Estimates change between the two commands.
     let words = |line: &str| line.replace(|it: char| it.is_ascii_digit(), "");
     let lines: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("- ")).map(words).collect();
     let texts = status["findings"].as_array().into_iter().flatten().filter_map(|it| it["text"].as_str());
-    same("the lines of `status`", lines, texts.map(|text| words(&renamed(text))).collect())?;
+    same("the lines of `status`", lines, texts.map(words).collect())?;
     Ok(shown)
 }
 

@@ -5,14 +5,13 @@ use serde_json::Value;
 
 use crate::cli::report::bytes;
 use crate::printer::columns;
-use crate::program::remedy_as_typed;
 
 /// Returns the verdict, the findings, a line per member, the space, the backup and the round trips.
 pub(super) fn overview(status: &Value) -> String {
     let list = |name: &str| status[name].as_array().map_or(&[][..], Vec::as_slice);
     let members = list("members");
-    let mut lines = vec![remedy_as_typed(&text(&status["summary"]))];
-    lines.extend(list("details").iter().map(|detail| format!("- {}", remedy_as_typed(&text(detail)))));
+    let mut lines = vec![text(&status["summary"])];
+    lines.extend(list("details").iter().map(|detail| format!("- {}", text(detail))));
     lines.extend(member_lines(members));
     lines.extend(space(members));
     lines.extend(backup(members));
