@@ -76,7 +76,9 @@ fn everywhere(flags: &[&str], test: fn(&Store)) {
 #[ignore = "needs REAL_ETCD"]
 fn logins_and_permissions() {
     everywhere(&[], |store| {
-        assert!(hint(store, "auth enable", "root user does not exist").contains("\n  cetera user add root\n"));
+        assert!(
+            hint(store, "auth enable", "root user does not exist").contains("\n  cetera user add root --endpoints=")
+        );
         store.restrict();
         for command in KEY_COMMANDS.iter().chain(&ROOT_COMMANDS) {
             assert!(hint(store, command, "").contains("log in with --user NAME"), "{command}");
@@ -218,7 +220,7 @@ fn schemes_and_certificates() {
     let commands = ["get k", "get k --user=a:pw", "status", "snapshot save f", "migrate status", "watch k", "lock l"];
     let (plain, etcd) = (Store::start(CETERA.as_ref()), etcd_program("etcd"));
     for store in [&plain, &plain.proxy(), &Store::start(&etcd)] {
-        let expected = format!("does not use TLS; use --endpoints=http://{}\n", store.endpoint);
+        let expected = format!("without encryption, use --endpoints=http://{}\n", store.endpoint);
         assert_diagnosed(store, &commands, "--endpoints=https://$ETCDCTL_ENDPOINTS", &expected);
     }
     let server = |program: &Path, version: &str| {
@@ -245,6 +247,8 @@ fn a_hint_repeats_the_typed_name_and_the_connection_flags() {
     let store = Store::start(CETERA.as_ref());
     let expected = format!("\n  kv ctl user list --endpoints={} --user=root\n", store.endpoint);
     store.reports("ln -s cetera kv; kv ctl user get x --endpoints=$ETCDCTL_ENDPOINTS --user=a:pw", 1, &expected);
+    // A variable may have been set for one command only.
+    store.reports("cetera user get x", 1, &format!("\n  cetera user list --endpoints={}\n", store.endpoint));
     let several = hint(&store, "snapshot save f --endpoints=$ETCDCTL_ENDPOINTS,unix:none", "one selected node");
     assert!(several.ends_with(&format!("--endpoints={}\n", store.endpoint)), "{several}");
 }

@@ -211,7 +211,7 @@ mod tests {
         let args = args.iter().map(|arg| arg.as_bytes().to_vec()).collect();
         let call = crate::cli::parse_line(&MAKE_MIRROR, args).map_err(Exit::bad_args)?;
         let client = || Client::new("127.0.0.1:1").expect("a client");
-        Mirror::new(client(), client(), &call.flags)
+        Mirror::new(client(), client(), None, &call.flags)
     }
 
     static MAKE_MIRROR: Command = COMMAND;

@@ -40,13 +40,20 @@ pub(super) async fn hint(target: &Target) -> Option<String> {
     let problem = *problems.iter().flatten().min()?;
     let [cacert, cert, key] = ["cacert", "cert", "key"].map(|name| target.flag(name));
     let corrected = |tls| {
-        let urls: Vec<String> = endpoints.iter().map(|endpoint| with_scheme(endpoint, tls)).collect();
+        let urls: Vec<String> = endpoints
+            .iter()
+            .zip(&problems)
+            .filter(|(_, it)| **it == Some(problem))
+            .map(|(it, _)| with_scheme(it, tls))
+            .collect();
         let start = if target.is_destination() { "the destination " } else { "--endpoints=" };
         format!("{start}{}", shell_word(urls.join(",").as_bytes()))
     };
     Some(match problem {
         Problem::NeedsTls => format!("the server requires TLS; use {}", corrected(true)),
-        Problem::NeedsPlaintext => format!("the server does not use TLS; use {}", corrected(false)),
+        Problem::NeedsPlaintext => {
+            format!("the server does not use TLS; to connect without encryption, use {}", corrected(false))
+        }
         Problem::ServerCertificate => format!(
             "pass the CA that signed the server's certificate with {cacert} FILE; the certificate must also be \
              unexpired and name the endpoint's host"

@@ -64,7 +64,9 @@ impl Target {
     pub(super) fn command_with(&self, words: &str, arguments: &[&[u8]]) -> String {
         let given = &self.invocation.flags;
         let mut flags = String::new();
-        if given.changed("endpoints") || self.is_destination() {
+        // A variable may have been set for one command only, and the suggestion must not reach another cluster.
+        let is_from_environment = ["endpoints", "discovery-srv"].into_iter().any(|name| variable(name).is_some());
+        if given.changed("endpoints") || is_from_environment || self.is_destination() {
             flags += &format!(" --endpoints={}", shell_word(self.endpoints.join(",").as_bytes()));
         }
         for name in REPEATED_FLAGS {
@@ -80,8 +82,13 @@ impl Target {
         if logs_in {
             flags += " --user=root";
         }
-        let has_other_password = is_other_user && std::env::var_os("ETCDCTL_PASSWORD").is_some();
-        let start = if has_other_password { "env -u ETCDCTL_PASSWORD " } else { "" };
+        let unwanted = match (self.is_destination(), is_other_user) {
+            (true, _) => [&REPEATED_FLAGS[..], &["user", "password", "auth-jwt-token"]].concat(),
+            (false, true) => vec!["discovery-srv", "password"],
+            (false, false) => vec!["discovery-srv"],
+        };
+        let unset: Vec<_> = unwanted.into_iter().filter_map(variable).collect();
+        let start = if unset.is_empty() { String::new() } else { format!("env -u {} ", unset.join(" -u ")) };
         let command = as_typed(&format!("{start}cetera {words}"));
         let quoted: String = arguments.iter().map(|word| format!(" {}", shell_word(word))).collect();
         match arguments.iter().any(|word| word.starts_with(b"-")) {
@@ -89,4 +96,9 @@ impl Target {
             false => format!("\n  {command}{quoted}{flags}"),
         }
     }
+}
+
+/// Returns the name of a flag's environment variable, if that is set.
+fn variable(flag: &str) -> Option<String> {
+    Some(format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))).filter(|name| std::env::var_os(name).is_some())
 }
