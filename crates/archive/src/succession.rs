@@ -101,19 +101,10 @@ pub(crate) fn is_owner(store: &dyn Store, number: u32, timeline: &Timeline) -> R
 
 /// Returns how long `head` must stay unchanged to show that its cluster has stopped. `interval_ms` is the caller's own.
 pub fn silence_ms(head: Option<&Head>, interval_ms: u64) -> u64 {
-    intervals_ms(SILENT_INTERVALS, head, interval_ms)
-}
-
-/// Returns the time within which a running cluster replaces `head`, unless an upload fails.
-pub fn next_head_ms(head: Option<&Head>, interval_ms: u64) -> u64 {
-    intervals_ms(1, head, interval_ms)
-}
-
-fn intervals_ms(count: u64, head: Option<&Head>, interval_ms: u64) -> u64 {
     let (interval_ms, idle_ms) = match head.map(|head| head.interval_ms) {
         Some(Some(promised_ms)) => (promised_ms, 0),
         Some(None) => (interval_ms, OLDER_IDLE_MS),
         None => (interval_ms, 0),
     };
-    interval_ms.saturating_mul(count).saturating_add(idle_ms + ELECTION_MS)
+    interval_ms.saturating_mul(SILENT_INTERVALS).saturating_add(idle_ms + ELECTION_MS)
 }

@@ -35,7 +35,6 @@ impl Target {
         _: &Arc<dyn Vfs>,
         _: &Path,
         _: &Start,
-        _: impl FnOnce(&BackupEnd, &[Member]) -> bool,
     ) -> Result<(u64, BackupEnd, Vec<Member>), String> {
         match *self {}
     }

@@ -161,17 +161,6 @@ impl Applicant {
         self.archived = omitted;
     }
 
-    /// Returns whether a survey shows the cluster of a backup to be down: each of its `members` is empty or has no
-    /// leader. At least one must still have its data, because a copy of the cluster may have the same addresses.
-    pub fn has_seen_stopped(&self, survey: &Survey, end: &BackupEnd, members: &[Member]) -> bool {
-        let reports = || members.iter().map(|member| survey.of(&member.peer_urls));
-        let is_witness = |it: &Report| {
-            it.phase() == Phase::Member && it.leader == 0 && end.is_complete_for(it) && it.lists(&self.report.peer_urls)
-        };
-        reports().flatten().any(is_witness)
-            && reports().all(|report| report.is_ok_and(|it| it.phase() == Phase::Empty || is_witness(it)))
-    }
-
     /// Records that a member with these peer URLs dialed this process.
     pub fn called_by(&mut self, urls: &[String], now_ms: u64) {
         if self.listed_urls().any(|url| urls.contains(url)) {

@@ -479,21 +479,6 @@ fn a_conflict_is_decided_only_if_the_restored_backup_had_all_of_the_old_data() {
     }
 }
 
-#[test]
-fn only_a_survivor_shows_that_the_archived_cluster_is_down() {
-    let (applicant, end) = (sole_applicant(), BackupEnd::of(&report(4, 0), 0, 9, 0));
-    let empty = |id| Report { phase: Phase::Empty.into(), ..report(id, 0) };
-    for (reports, expected) in [
-        (vec![empty(1), empty(2), report(4, 0)], true),
-        (vec![empty(1), empty(2), empty(4)], false),
-        (vec![empty(1), report(4, 0)], false),
-        (vec![empty(1), empty(2), report(4, 2)], false),
-        (vec![empty(1), empty(2), Report { history_id: 6, ..report(4, 0) }], false),
-    ] {
-        assert_eq!(applicant.has_seen_stopped(&survey(&reports), &end, &[1, 2, 4].map(member)), expected);
-    }
-}
-
 fn sole_applicant() -> Applicant {
     let plan = Plan {
         members: vec![member(1)],

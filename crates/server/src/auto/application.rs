@@ -10,7 +10,7 @@ use cetera_config::{Config, Founding, found, urls};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_net::supervisor::Supervisor;
-use cetera_node::auto::{Applicant, Joined, Outcome, Plan, Report, Step, Survey};
+use cetera_node::auto::{Applicant, Joined, Outcome, Plan, Report, Step};
 use cetera_node::recovery::{self, Start};
 use cetera_state::EMPTY_ORIGIN;
 use cetera_storage::vfs::Vfs;
@@ -135,7 +135,7 @@ impl Application<'_> {
                 }
                 Step::Bootstrap => return Ok(None),
                 Step::Prepare => {
-                    let result = self.prepare(applicant, &survey, dir, start);
+                    let result = self.prepare(applicant, dir, start);
                     applicant.prepared(result, clock::now_ms());
                 }
                 Step::Join(leader) => {
@@ -151,7 +151,7 @@ impl Application<'_> {
 
     /// Returns the origin of the state to bootstrap from. The cluster's own backup precedes a seed, because it is
     /// newer.
-    fn prepare(&self, applicant: &mut Applicant, survey: &Survey, dir: &Path, start: &Start) -> Result<u64, String> {
+    fn prepare(&self, applicant: &mut Applicant, dir: &Path, start: &Start) -> Result<u64, String> {
         let seed = self.seed.filter(|_| applicant.is_first_bootstrap());
         if let Some(path) = directory::neighbor(self.vfs.as_ref(), dir) {
             log::error!(
@@ -184,16 +184,12 @@ impl Application<'_> {
         if !self.config.flags.bool("backup-auto-restore") && !is_requested {
             return Err(
                 "Every member in --initial-cluster is empty, but the backup has data, so it will not create an \
-                        empty cluster. To restore the backup, restart the members with --backup-auto-restore. To start \
-                        from other data or none, change --backup-url."
+                 empty cluster. To restore the backup, restart the members with --backup-auto-restore. To start \
+                 from other data or none, change --backup-url."
                     .to_owned(),
             );
         }
-        let restored = staging().and_then(|staging| {
-            backup.restore(&archive, self.vfs, &staging, start, |end, members| {
-                applicant.has_seen_stopped(survey, end, members)
-            })
-        });
+        let restored = staging().and_then(|staging| backup.restore(&archive, self.vfs, &staging, start));
         let (origin, end, members) = restored.map_err(|error| failed("restore", error))?;
         if !is_requested {
             applicant.staged(end, members);

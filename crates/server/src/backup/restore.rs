@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cetera_archive::records::Mark;
 use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
-use cetera_archive::succession::{next_head_ms, silence_ms};
+use cetera_archive::succession::silence_ms;
 use cetera_archive::{Error, Flags, Store, catalog};
 use cetera_backup::Access;
 use cetera_log as log;
@@ -93,17 +93,15 @@ impl Target {
     }
 
     /// Creates an initial member with the latest archived state in the empty directory `dir`. Returns its origin, the
-    /// restored point, and the members at that point. `is_stopped` says whether the cluster with that point and those
-    /// members has been seen to be down.
+    /// restored point, and the members at that point.
     pub(crate) fn restore(
         &self,
         archive: &Archive,
         vfs: &Arc<dyn Vfs>,
         dir: &Path,
         start: &Start,
-        is_stopped: impl FnOnce(&BackupEnd, &[Member]) -> bool,
     ) -> Result<(u64, BackupEnd, Vec<Member>), String> {
-        let left = self.watch_owner(archive, false)?.saturating_duration_since(Instant::now());
+        let left = self.watch_owner(archive)?.saturating_duration_since(Instant::now());
         if left > SLEEP_MAX {
             return Err(format!("waiting another {} s to confirm that no cluster still writes to it", left.as_secs()));
         }
@@ -120,9 +118,9 @@ impl Target {
         let created = restore::create_member(&reader, archive, dir, start).map_err(explain)?;
         check_list(&created.members, &start.initial_members)?;
         let end = restore::latest(archive).map_err(explain)?;
-        let quiet_until = self.watch_owner(archive, is_stopped(&end, &created.members))?;
+        let quiet_until = self.watch_owner(archive)?;
         std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
-        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?, false)?;
+        self.watch_owner(&Archive::load(store.as_ref()).map_err(|error| error.to_string())?)?;
         log::info!(
             "restored the backup; waiting for the other members to restore the same point",
             "timeline" = u64::from(created.timeline),
@@ -134,9 +132,8 @@ impl Target {
     }
 
     /// Returns when the archive's owner will have been silent for long enough. Fails if it has written since this
-    /// process first looked, even if it has stopped since. With `is_stopped`, one missed head is enough. That wait
-    /// remains, because the old processes may still run after others have taken their addresses.
-    fn watch_owner(&self, archive: &Archive, is_stopped: bool) -> Result<Instant, String> {
+    /// process first looked, even if it has stopped since.
+    fn watch_owner(&self, archive: &Archive) -> Result<Instant, String> {
         let contenders = archive.contenders();
         let Watch { since, ends } = Watch::begin(archive);
         // The silence began no later than an inspection that found the same ends.
@@ -147,8 +144,7 @@ impl Target {
         watch.ends.take_if(|before| Some(&*before) != ends.as_ref());
         watch.ends.as_ref().ok_or(IN_USE)?;
         let interval_ms = self.settings.interval.as_millis().try_into().unwrap_or(u64::MAX);
-        let period_ms = if is_stopped { next_head_ms } else { silence_ms };
-        let wait_ms = contenders.last().map_or(0, |catalog| period_ms(catalog.head.as_ref(), interval_ms));
+        let wait_ms = contenders.last().map_or(0, |catalog| silence_ms(catalog.head.as_ref(), interval_ms));
         let wait_ms = wait_ms.max(archive.unconfirmed_ms(clock::unix_ms()));
         watch.since.checked_add(Duration::from_millis(wait_ms)).ok_or_else(|| IN_USE.to_owned())
     }
