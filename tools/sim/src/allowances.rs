@@ -76,7 +76,9 @@ allowances! {
     /// The status of a member that shares its timeline unknowingly is checked only after the recovery period.
     ContestedClaim = "contested-claim" after [SecondHistory, StoreFailure],
     /// A member that is not the only writer of its timeline vouches only for the revision that it reports.
-    OutdatedClaim = "outdated-claim" after [SecondHistory, StoreFailure, SmallVolume],
+    OutdatedClaim = "outdated-claim" after [SecondHistory, StoreFailure],
+    /// The same holds while the timeline ends in a gap, of which a follower learns only at its next poll.
+    UnseenGap = "unseen-gap" after [SmallVolume],
     /// Nothing commits while no quorum can log the puts that were already admitted.
     QuorumBlocked = "quorum-blocked" after [VanishedSpace],
     /// A login is a log entry, as in etcd, so a member that cannot follow the log serves only clients that have a

@@ -90,6 +90,9 @@ impl Backup {
         };
         if !must_be_current && (!status.archiving || self.has_rival(number, history)) {
             let (revision, catalog) = (head.mark.revision, self.catalog(number));
+            let ends_in_gap = catalog.as_ref().is_some_and(|it| {
+                it.windows().last().zip(it.reach()).is_some_and(|(window, reach)| window.to.index < reach.index)
+            });
             let has_expired =
                 catalog.is_some_and(|it| it.bases.first().is_some_and(|it| it.name.index > head.mark.index));
             let restored =
@@ -97,7 +100,10 @@ impl Backup {
             let keys = own.since(revision).next().map(|point| (point.state.revision, point.state.keys));
             let is_true =
                 has_expired || restored.is_ok_and(|it| Some((revision, Fingerprint::of(&it.state).keys)) == keys);
-            if is_true && self.allowances.grant(Allowance::OutdatedClaim) {
+            if is_true
+                && (self.allowances.grant(Allowance::OutdatedClaim)
+                    || ends_in_gap && self.allowances.grant(Allowance::UnseenGap))
+            {
                 return Ok(());
             }
         }
