@@ -94,7 +94,10 @@ impl SaveState {
         }
         // The stored commit index lags, so before a restart the member may have applied any entry of its log.
         let index = if self.is_resumed { self.wal.range().1 } else { index };
-        save(vfs, checkpoints, self.log, Some((index, &self.wal, self.floor)))
+        let dir = save(vfs, checkpoints, self.log, Some((index, &self.wal, self.floor)))?;
+        // The marker is now durable, so the fence no longer depends on the flipped bit.
+        self.wal.save_correction(vfs)?;
+        Ok(dir)
     }
 }
 
@@ -102,11 +105,8 @@ impl SaveState {
 pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     let path = member.join(mark_name(log));
     match vfs.create(&path) {
-        Err(error) if is_disk_full(&error) => {
-            if !marked(vfs, member)?.contains(&log) {
-                vfs.rename(&member.join(SPARE_MARKER), &path).map_err(|_| error)?;
-            }
-        }
+        Err(error) if is_disk_full(&error) && marked(vfs, member)?.contains(&log) => {}
+        Err(error) if is_disk_full(&error) => vfs.rename(&member.join(SPARE_MARKER), &path).map_err(|_| error)?,
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }

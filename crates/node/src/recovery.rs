@@ -33,9 +33,9 @@ mod flipped;
 mod identity;
 pub mod ownership;
 mod restored;
+mod verify;
 
 use std::fmt;
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ use cetera_state::{EtcdFlags, State, StateLimits, StateRestore};
 use cetera_storage::checkpoint::{self, CheckpointReader};
 use cetera_storage::compression::Compression;
 use cetera_storage::datadir::{self, DataDir, DataDirError};
-use cetera_storage::revlog::{LogError, LogManifest, RevLog, RevLogOptions};
+use cetera_storage::revlog::{LogManifest, RevLog, RevLogOptions};
 use cetera_storage::vfs::Vfs;
 use cetera_storage::wal::{Recovered, TornTail, Wal, WalBatch, WalEntry, WalOptions, WalReader};
 use prost::Message as _;
@@ -553,7 +553,7 @@ fn restore(
 ) -> Result<State, StartError> {
     let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
     let mut restored = load(vfs, &dir, start, reader)?;
-    match verify(&mut restored, wal, start.verified_bytes)? {
+    match verify::records(vfs, data_dir, start, &mut restored, wal, corrupt.member_id)? {
         Some(error) if error.is_corruption() && corrupt.is_final => return Err(damage::alone(error).into()),
         // The replay shows whether another voter can repair it.
         Some(error) if error.is_corruption() => corrupt.found = Some(storage(error)),
@@ -564,21 +564,6 @@ fn restore(
         }
     }
     Ok(restored)
-}
-
-/// Returns the first error in the newest `bytes` of the revision log, or in an older record that a later entry may
-/// read. That includes the entries above the saved commit index, because it lags.
-fn verify(state: &mut State, wal: &WalReader, bytes: u64) -> Result<Option<LogError>, StartError> {
-    let (applied, last) = (state.applied_index(), wal.range().1);
-    match state.store().log().reader().verify(bytes) {
-        Ok(verified) if verified >= bytes && applied < last && wal.continues(applied, state.applied_term()) => {}
-        verified => return Ok(verified.err()),
-    }
-    let found = wal.scan(applied + 1, last + 1, |entry| {
-        let entry = Entry::decode(entry.data).filter(|entry| entry.kind == EntryKind::Normal);
-        entry.and_then(|it| state.verify_reads(&it.data).err()).map_or(ControlFlow::Continue(()), ControlFlow::Break)
-    });
-    Ok(found.map_err(damage::of_wal)?)
 }
 
 /// Loads the state from the checkpoint, or creates an empty state. Its revision log in `dir` must only be read.

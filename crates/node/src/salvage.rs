@@ -118,7 +118,11 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
             unmatched::name(&source, &state.view().map_err(text)?, state.applied_index(), &later, &mut problems);
         }
         if let (true, Ok(wal)) = (has_base, &source.wal) {
-            wal.apply_tables_after_damage(&mut state, source.applied.unwrap_or(u64::MAX));
+            wal.apply_tables_after_damage(
+                &mut state,
+                source.applied.unwrap_or(u64::MAX),
+                &later::leases(&source, &later),
+            );
         }
     } else {
         later.clear();
@@ -128,6 +132,7 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
     if !has_base && later.is_empty() {
         return Err(format!("{}: nothing could be read: {}", dir.display(), problems.join("; ")));
     }
+    let knows_members = has_base && (state.applied_index() > 0 || later.is_empty());
     let state = state.export().map_err(text)?;
     let revision = later.last().map_or(state.view.revision(), |record| record.revision.main);
     let (view, mut compacted, mut listed) = (&state.view, None, None);
@@ -140,7 +145,7 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         records.sort_by_key(|change| change.modified);
         listed = Some(records);
     }
-    let doubt = doubt(&source, &state).filter(|_| has_base || source.is_fenced);
+    let doubt = doubt(&source, &state).filter(|_| knows_members || source.is_fenced);
     Ok(Salvaged { state, revision, compacted, problems, corruption, doubt, listed, later, source })
 }
 

@@ -4,7 +4,9 @@
 pub(crate) mod footprint;
 
 use cetera_mvcc::{Cold, Location, LogError};
-use cetera_proto::etcdserverpb::{CompactionRequest, Compare, DeleteRangeRequest, LeaseRevokeRequest, PutRequest};
+use cetera_proto::etcdserverpb::{
+    CompactionRequest, Compare, DeleteRangeRequest, LeaseRevokeRequest, PutRequest, TxnRequest,
+};
 use cetera_proto::wire::raft_request::{COMPACTION, DELETE_RANGE, LEASE_REVOKE, PUT, TXN};
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -23,6 +25,7 @@ const PUT_IGNORES: [u32; 2] = [5, 6];
 const OP_PUT: u32 = 2;
 /// Records examined per entry, which bounds the memory of the result.
 const COMPARED_RECORDS_MAX: usize = 1 << 16;
+const VERIFIED_RECORDS_MAX: usize = 1 << 20;
 /// `TxnRequest.success` and `TxnRequest.failure`.
 const BRANCHES: [u32; 2] = [2, 3];
 /// `RequestOp.request_delete_range`.
@@ -56,8 +59,9 @@ impl State {
     }
 
     /// Reads every record that may decide the outcome of a log entry if it is applied next. Applying it later reads
-    /// only these records and newer ones.
-    pub fn verify_reads(&mut self, entry: &[u8]) -> Result<(), LogError> {
+    /// only these records and newer ones. Returns their stored size, or `None` if they are too many to list or
+    /// exceed `bytes_max`; they are then not read.
+    pub fn verify_reads(&mut self, entry: &[u8], bytes_max: u64) -> Result<Option<u64>, LogError> {
         if self.versions.rules.records_compaction_boundary()
             && let Some((_, request)) = messages(entry).find(|(number, _)| *number == COMPACTION)
             && let Ok(CompactionRequest { revision, .. }) = CompactionRequest::decode(request)
@@ -65,8 +69,21 @@ impl State {
         {
             self.store.tombstone_sum(revision)?;
         }
-        let mut records = self.deciding_records(entry, usize::MAX).into_iter().flatten();
-        records.try_for_each(|location| self.store.log().read(location, |_| ()))
+        let records = self.deciding_records(entry, VERIFIED_RECORDS_MAX).unwrap_or_default();
+        let bytes: u64 = records.iter().map(|location| location.stored_bytes()).sum();
+        if records.len() >= VERIFIED_RECORDS_MAX || bytes > bytes_max {
+            return Ok(None);
+        }
+        records.into_iter().try_for_each(|location| self.store.log().read(location, |_| ()))?;
+        Ok(Some(bytes))
+    }
+
+    /// Returns whether the outcome of a log entry depends on an unreadable record if it is applied next.
+    pub fn reads_lost_record(&mut self, entry: &[u8]) -> bool {
+        match messages(entry).find(|(number, _)| *number == TXN).map(|(_, txn)| TxnRequest::decode(txn)) {
+            Some(Ok(txn)) => !self.view().is_ok_and(|view| crate::kv::txn::is_decidable(&view, &txn)),
+            _ => self.verify_reads(entry, u64::MAX).is_err(),
+        }
     }
 
     fn deciding_records(&self, entry: &[u8], compared_max: usize) -> Option<Vec<Location>> {

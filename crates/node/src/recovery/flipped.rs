@@ -2,8 +2,8 @@
 //!
 //! The member must keep its votes and entries, which no other member can return to it, so it corrects the bit. The
 //! checksum then no longer vouches for that batch, so the member also fences itself and receives the leader's state.
-//! If the disk is too full to record that, the bit stays flipped in the file, and fences the member again after a
-//! restart.
+//! If the disk is too full to record that, the bit stays flipped in the file until the quarantine succeeds, so that a
+//! restart fences the member again.
 
 use std::sync::Arc;
 

@@ -5,9 +5,10 @@
 //! then still hold entries that a later leader replaced.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use cetera_mvcc::KeyValueRef;
 use cetera_state::State;
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::{Location, Record, Salvaged, read_record, salvage_segment, search_segment};
@@ -29,7 +30,7 @@ impl LaterRecord {
     }
 
     /// Returns whether `next` was appended directly after this record, so that no record between them can be lost.
-    fn adjoins(&self, next: &Self) -> bool {
+    pub(super) fn adjoins(&self, next: &Self) -> bool {
         self.segment == next.segment
             && u64::from(self.location.offset) + self.location.stored_bytes() == u64::from(next.location.offset)
     }
@@ -75,6 +76,17 @@ pub(super) fn find(
     records.dedup_by_key(|record| record.revision);
     dependents.retain(|revision, _| records.binary_search_by_key(revision, |record| record.revision).is_err());
     (records, dependents)
+}
+
+/// Returns the leases of the keys that `later` leaves alive.
+pub(super) fn leases(source: &Source, later: &[LaterRecord]) -> BTreeSet<i64> {
+    let lease_of = |record: Record<'_>| KeyValueRef::decode(record.payload).map(|it| (it.key.to_vec(), it.lease));
+    let mut keys = BTreeMap::new();
+    for (key, lease) in later.iter().filter_map(|record| record.read(source, lease_of).ok()?) {
+        // A tombstone has no lease.
+        _ = if lease == 0 { keys.remove(&key) } else { keys.insert(key, lease) };
+    }
+    keys.into_values().collect()
 }
 
 /// How the records of a replay relate to those in the files.

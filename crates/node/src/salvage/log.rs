@@ -1,5 +1,6 @@
 //! Reads the write-ahead log, or the parts of it that corruption has left.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -72,8 +73,9 @@ impl Log {
     }
 
     /// Applies the committed entries after the damage, up to index `through`, that change no key: lease grants, users,
-    /// roles and limits. The revision log has no copy of those. A revoked lease that has keys in `state` expires again.
-    pub(super) fn apply_tables_after_damage(&self, state: &mut State, through: u64) {
+    /// roles and limits. The revision log has no copy of those. A revoked lease that has keys in `state`, or is
+    /// among the `used` ones, is kept and expires again.
+    pub(super) fn apply_tables_after_damage(&self, state: &mut State, through: u64, used: &BTreeSet<i64>) {
         let (Some(Damage::Cut(_)), Some(rest)) = (&self.damage, &self.rest) else { return };
         let commit = HardState::decode(rest.state.clone().unwrap_or_default()).map_or(0, |it| it.commit);
         let is_alone =
@@ -81,12 +83,14 @@ impl Log {
         let first = rest.reader.range().0.max(self.contents.reader.range().1 + 1).max(state.applied_index() + 1);
         self.each_entry(first..=if is_alone { through } else { through.min(commit) }, &mut |entry| {
             let Ok(request) = InternalRaftRequest::decode(entry.data.clone()) else { return };
-            let revoked = request.lease_revoke.and_then(|it| state.leases().get(it.id));
+            let revoked = request.lease_revoke.map(|it| it.id);
             let changes_keys = request.put.is_some()
                 || request.delete_range.is_some()
                 || request.txn.is_some()
                 || request.compaction.is_some()
-                || revoked.is_some_and(|lease| lease.key_count() > 0);
+                || revoked.is_some_and(|id| {
+                    used.contains(&id) || state.leases().get(id).is_some_and(|it| it.key_count() > 0)
+                });
             if entry.kind == EntryKind::Normal && !changes_keys {
                 // The salvage has already warned that such changes may be missing.
                 _ = replay_entry(

@@ -2,7 +2,8 @@
 //!
 //! The records of the next revision show what such an entry wrote, so it is replaced by those operations. If the
 //! revision log ends earlier, the outcome is unknown, and so are the revisions that later transactions compare. From
-//! then on, only unconditional requests are applied, and the keys of the others are named.
+//! then on, only unconditional requests are applied, and the keys of the others are named. The same holds if the
+//! records may be incomplete, or may belong to a later entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,17 +40,22 @@ impl Outcomes {
         mut entry: Entry,
     ) -> Result<(), String> {
         let is_normal = entry.kind == EntryKind::Normal;
-        let reads_lost = is_normal && state.store().log().is_corrupt() && state.verify_reads(&entry.data).is_err();
-        if !(reads_lost || is_normal && self.first_unknown.is_some()) {
+        let reads_lost = is_normal && state.store().log().is_corrupt() && state.reads_lost_record(&entry.data);
+        let revision = state.revision();
+        let later = &later[later.partition_point(|record| record.revision.main <= revision)..];
+        if !(reads_lost || is_normal && self.first_unknown.is_some() && later.is_empty()) {
             return replay_entry(state, &entry).map_err(text);
         }
         let request = InternalRaftRequest::decode(entry.data.clone()).map_err(text)?;
-        let (txn, revision) = (as_txn(&request), state.revision());
-        let later = &later[later.partition_point(|record| record.revision.main <= revision)..];
+        let txn = as_txn(&request);
         if reads_lost && request.compaction.is_some() {
             entry.data.clear();
         } else if !later.is_empty() {
             let changes = read_revision(source, later, revision + 1)?;
+            if request.txn.is_some() && may_write(&txn, &changes[0]) && !is_conclusive(source, later, &changes)? {
+                self.first_unknown.get_or_insert(entry.index);
+                self.doubt(&txn, state)?;
+            }
             // If no branch matches, the entry wrote nothing, and a later one made this revision.
             let success = explain(&txn, &changes).remove(&changes.len()).unwrap_or_default();
             let txn = Some(TxnRequest { success, ..TxnRequest::default() }.into());
@@ -72,8 +78,8 @@ impl Outcomes {
     pub(super) fn report(&self, problems: &mut Vec<String>) {
         let Some(index) = self.first_unknown else { return };
         problems.push(format!(
-            "entry {index} reads a corrupt record, and the revision log does not show its outcome: it and all later \
-             conditional writes are left out, so later revisions may be too low"
+            "entry {index} reads a corrupt record, and the revision log does not prove its outcome: its writes may be \
+             missing or wrong, conditional writes after the end of that log are left out, and later revisions may differ"
         ));
         let names = self.doubtful.iter().map(|key| key.escape_ascii());
         problems.extend(names.map(|key| format!("key \"{key}\" may lack a change that could not be replayed")));
@@ -129,10 +135,29 @@ fn read_revision(source: &Source, later: &[LaterRecord], main: i64) -> Result<Ve
     if count == 0 || later[count - 1].revision.sub + 1 != count as i64 {
         return Err(format!("it reads a corrupt record, and revision {main} is corrupt too"));
     }
-    let read = |record: &LaterRecord| {
-        record.read(source, |it| Ok((KeyValue::decode(it.payload).map_err(text)?, it.tombstone)))?
-    };
-    later[..count].iter().map(read).collect()
+    later[..count].iter().map(|record| read_change(source, record)).collect()
+}
+
+fn read_change(source: &Source, record: &LaterRecord) -> Result<Change, String> {
+    record.read(source, |it| Ok((KeyValue::decode(it.payload).map_err(text)?, it.tombstone)))?
+}
+
+fn may_write(txn: &TxnRequest, (pair, tombstone): &Change) -> bool {
+    let mut found = false;
+    each_write(txn, &mut |write| match write {
+        Write::Put(put) => found |= !tombstone && put.key == pair.key,
+        Write::Delete { request, .. } => found |= *tombstone && covers(request, &pair.key),
+        Write::Revoke(_) => {}
+    });
+    found
+}
+
+/// Returns whether `changes`, with which `later` begins, are a whole revision, and whether assigning them to the wrong
+/// entry would show. It would shift all later revisions, which goes unnoticed if they repeat the same write.
+fn is_conclusive(source: &Source, later: &[LaterRecord], changes: &[Change]) -> Result<bool, String> {
+    let is_whole = later.get(changes.len()).is_some_and(|next| later[changes.len() - 1].adjoins(next));
+    let (last, _) = read_change(source, &later[later.len() - 1])?;
+    Ok(is_whole && !changes.iter().any(|(pair, _)| pair.key == last.key && pair.value == last.value))
 }
 
 /// For each number of leading `changes` that some choice of branches produces, returns its unconditional operations.

@@ -553,5 +553,82 @@ fn a_damaged_member_starts_fenced_even_if_it_cannot_record_that() {
         disk.clear_faults();
         cluster.tick(300);
         assert!(!cluster.published(0).fenced && served(cluster, 0) == stopped.keys, "{what}");
+        assert!(Wal::inspect(&disk, Path::new(WAL)).is_ok(), "{what}");
     }
+}
+
+#[test]
+fn a_zeroed_block_at_the_end_of_the_wal_stops_the_start_and_is_salvaged() {
+    let writes = (0..12).map(|number| put(&format!("key{number}"), &"x".repeat(500), 0));
+    let (mut stopped, _) = with_old_damage(1, writes.collect());
+    stopped.cluster.stop(0);
+    let disk = copy(&stopped.cluster.hosts[0].vfs);
+    let (path, range) = &fields(&disk)["last write"][0];
+    // These segments have only one block of batches, so spare what follows the seal.
+    let zeros = vec![0; fields(&disk)["seal"][0].1.end.max(range.end) - 4096];
+    disk.open(path).and_then(|file| file.write_at(&[&zeros], 4096)).expect("a file");
+    assert!(stopped.start(&disk).is_err_and(|error| error.contains("snapshot salvage")));
+    let left = &stopped.cluster.hosts[0].vfs;
+    assert!(files(left, LOG) == files(&disk, LOG) && files(left, WAL) == files(&disk, WAL));
+    assert_eq!(stopped.salvage(left, "a zeroed block").0, 0);
+}
+
+#[test]
+fn a_corrupt_record_that_the_replay_does_not_read_costs_no_write() {
+    let mut stale = compare_old("restored", [Some("never"), Some("else")]);
+    // The version is not 0.
+    stale.txn.as_mut().expect("a txn").compare.insert(0, pb::Compare { key: "old".into(), ..Default::default() });
+    let (mut stopped, disk) =
+        with_old_damage(1, vec![stale, put("old", "new", 0), compare_old("new", [Some("then"), None])]);
+    stopped.start(&disk).expect("a start");
+    stopped.cluster.elect(None);
+    assert!(served(&stopped.cluster, 0) == stopped.keys);
+    files(&disk, LOG).keys().for_each(|path| disk.remove(path).expect("a file"));
+    assert_eq!(stopped.salvage(&disk, "no revision log").0, 0);
+}
+
+fn spoil_tombstone(disk: &MemoryVfs) {
+    let (path, range) = &fields(disk)["record tombstone body"][0];
+    disk.flip(path, range.start as u64, 3);
+}
+
+#[test]
+fn a_salvage_names_the_keys_of_a_transaction_whose_records_may_be_incomplete() {
+    let mut both = compare_old("restored", [Some("then"), None]);
+    let delete = pb::DeleteRangeRequest { key: "deleted key".into(), ..Default::default() };
+    let request = Some(pb::request_op::Request::RequestDeleteRange(delete));
+    both.txn.as_mut().expect("a txn").success.push(pb::RequestOp { request });
+    let requests = [put("deleted key", "value", 0), both, put("last", "value", 0)];
+    for count in [2, 3] {
+        let (stopped, disk) = with_old_damage(1, requests[..count].to_vec());
+        spoil_tombstone(&disk);
+        assert_warns(&disk, "key \"deleted key\"");
+        assert!(!stopped.keys.contains_key(&b"deleted key"[..]));
+    }
+}
+
+fn assert_warns(disk: &MemoryVfs, text: &str) {
+    let report = salvage(disk, Path::new("/data"), Options::default()).expect("a state").problems.join("\n");
+    assert!(report.contains(text), "{report}");
+}
+
+#[test]
+fn a_salvage_warns_if_a_failed_transaction_may_have_taken_a_revision() {
+    let requests = [compare_old("wrong", [Some("key"), None]), put("key", "wrong", 0), put("key", "wrong", 0)];
+    for count in [2, 3] {
+        assert_warns(&with_old_damage(1, requests[..count].to_vec()).1, "later revisions may differ");
+    }
+}
+
+#[test]
+fn a_salvage_keeps_a_revoked_lease_whose_key_survives() {
+    let grant =
+        Request { lease_grant: Some(pb::LeaseGrantRequest { id: 7, ttl: 1 << 20 }.into()), ..Default::default() };
+    let revoke = Request { lease_revoke: Some(pb::LeaseRevokeRequest { id: 7 }.into()), ..Default::default() };
+    let (stopped, _) = with_old_damage(1, vec![grant, put("leased key", "value", 7), revoke]);
+    let disk = copy(&stopped.disks[0]);
+    spoil(&disk, WAL, "leased key");
+    assert_eq!(stopped.salvage(&disk, "deleted").1.state.leases().count(), 0);
+    spoil_tombstone(&disk);
+    assert_eq!(stopped.salvage(&disk, "alive").1.state.leases().count(), 1);
 }

@@ -73,6 +73,18 @@ pub(super) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     if succeeded { &request.success } else { &request.failure }
 }
 
+/// Returns whether the records that the comparisons and the chosen branches need are readable.
+pub(crate) fn is_decidable(view: &cetera_mvcc::View, request: &TxnRequest) -> bool {
+    let Ok(succeeded) = compare::all_hold(view, &request.compare) else { return false };
+    branch(request, succeeded).iter().all(|operation| match &operation.request {
+        Some(Request::RequestPut(put)) if put.ignore_value || put.ignore_lease => {
+            Source::get(view, &put.key).is_none_or(|live| view.at(live.location).is_ok())
+        }
+        Some(Request::RequestTxn(nested)) => is_decidable(view, nested),
+        _ => true,
+    })
+}
+
 fn next(path: &mut dyn Iterator<Item = bool>) -> bool {
     path.next().expect("the path has a decision for each transaction on it")
 }

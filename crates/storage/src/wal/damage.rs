@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{
-    Recovered, Wal, WalContents, WalError, WalOptions,
+    Recovered, Wal, WalContents, WalError, WalOptions, WalReader,
     format::{Position, correct_batch, correct_header},
     recover::Scope,
     segment,
@@ -47,11 +47,10 @@ impl FlippedBit {
 
     /// Durably corrects the bit in its file.
     pub fn correct(&self, vfs: &dyn Vfs) -> Result<(), WalError> {
-        let write = |file: Arc<dyn File>| file.write_at(&[&[self.byte]], self.offset).and_then(|()| file.sync_data());
-        vfs.open(&self.path).and_then(write).map_err(WalError::io("correct", &self.path))
+        write_byte(vfs, &self.path, self.offset, self.byte).map_err(WalError::io("correct", &self.path))
     }
 
-    /// Works like [`Wal::open`], but corrects the bit only in memory, so that the next open finds it again.
+    /// Works like [`Wal::open`], but corrects the bit only in memory, until [`WalReader::save_correction`].
     pub fn open(
         &self,
         vfs: Arc<dyn Vfs>,
@@ -62,8 +61,29 @@ impl FlippedBit {
         let base = vfs.open(&self.path).map_err(WalError::io("open", &self.path))?;
         let file: Arc<dyn File> =
             Arc::new(Corrected { base, offset: self.offset, byte: self.byte, is_overwritten: false.into() });
-        Wal::open_in(Scope::Replacing(&self.path, &file), vfs, dir, options, after)
+        let (wal, recovered) = Wal::open_in(Scope::Replacing(&self.path, &file), vfs, dir, options, after)?;
+        wal.reader.map().correction = Some((self.path.clone(), self.offset, self.byte));
+        Ok((wal, recovered))
     }
+}
+
+impl WalReader {
+    /// Durably writes the bit that [`FlippedBit::open`] corrected, if any. No segment may be released meanwhile.
+    pub fn save_correction(&self, vfs: &dyn Vfs) -> io::Result<()> {
+        let Some((path, offset, byte)) = self.map().correction.clone() else { return Ok(()) };
+        match write_byte(vfs, &path, offset, byte) {
+            // A released segment has lost its name.
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => self.map().correction = None,
+        }
+        Ok(())
+    }
+}
+
+fn write_byte(vfs: &dyn Vfs, path: &Path, offset: u64, byte: u8) -> io::Result<()> {
+    let file = vfs.open(path)?;
+    file.write_at(&[&[byte]], offset)?;
+    file.sync_data()
 }
 
 impl WalContents {

@@ -47,6 +47,8 @@ pub(super) struct Map {
     files: BTreeMap<u64, Held>,
     /// The bytes that compression has saved in all batches so far.
     pub(super) saved: u64,
+    /// The file, offset and value of a byte that is corrected only in memory.
+    pub(super) correction: Option<(PathBuf, u64, u8)>,
 }
 
 #[derive(Clone, Copy)]

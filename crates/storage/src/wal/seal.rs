@@ -3,8 +3,10 @@
 //! A seal is an empty batch after the end of the log. Its epoch keeps it out of the chain of batches, so every release
 //! reads only its claim, and the next append overwrites it. No later write depends on a seal: it may be lost or torn,
 //! and a failure to sync it leaves the log usable.
+//!
+//! The seal usually shares a disk block with the last batches, so the segment's last block gets a copy.
 
-use super::format::{BatchHeader, Encoded, Position, header_bytes};
+use super::format::{ALIGN, BATCH_HEADER_BYTES, BatchHeader, Encoded, Position, header_bytes};
 use super::{Wal, WalError};
 
 /// The epoch of every seal. A log begins in epoch 1.
@@ -35,7 +37,13 @@ impl Wal {
         if seal.end() > active.len || active.end == header_bytes(&self.metadata) {
             return Ok(());
         }
-        let written = active.file.write_at(&seal.slices(), active.end).map_err(WalError::io("write", &active.path));
+        let mut written = active.file.write_at(&seal.slices(), active.end);
+        let copy_at = (active.len - BATCH_HEADER_BYTES) / ALIGN * ALIGN;
+        if written.is_ok() && copy_at >= seal.end() {
+            let copy = Encoded::new(BatchHeader { offset: copy_at as u32, ..header }, self.salt, None, None, &[], None);
+            written = active.file.write_at(&copy.slices(), copy_at);
+        }
+        let written = written.map_err(WalError::io("write", &active.path));
         (self.claimed, self.has_unsynced_seal) = (self.synced, true);
         written.inspect_err(|error| self.forget_seal(error))
     }

@@ -1,0 +1,79 @@
+//! Verifies the revision log before a start truncates it.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use cetera_raft::{Entry, EntryKind};
+use cetera_state::State;
+use cetera_storage::checkpoint::{self, CheckpointReader};
+use cetera_storage::compression::Compression;
+use cetera_storage::datadir::DataDir;
+use cetera_storage::revlog::{LogError, RevLog, is_segment_name};
+use cetera_storage::vfs::{OverlayVfs, Vfs};
+use cetera_storage::wal::WalReader;
+
+use super::{Start, StartError, damage, load, storage};
+use crate::history;
+use crate::replay::{Unannotated, each_logged, replay_entry};
+
+/// Returns the first error in the newest records, or an error in an older one if the later entries cannot be applied.
+/// That includes the entries above the saved commit index, because it lags.
+pub(super) fn records(
+    vfs: &Arc<dyn Vfs>,
+    data_dir: &DataDir,
+    start: &Start,
+    state: &mut State,
+    wal: &WalReader,
+    member_id: u64,
+) -> Result<Option<LogError>, StartError> {
+    let (applied, last, bytes) = (state.applied_index(), wal.range().1, start.verified_bytes);
+    match state.store().log().reader().verify(bytes) {
+        Ok(verified) if verified >= bytes && applied < last && wal.continues(applied, state.applied_term()) => {}
+        verified => return Ok(verified.err()),
+    }
+    // Beyond this many bytes, it is cheaper to verify the whole log once.
+    let mut budget: u64 = state.store().log().manifest().segments.iter().map(|segment| segment.bytes).sum();
+    let found = wal.scan(applied + 1, last + 1, |entry| {
+        if let Some(entry) = Entry::decode(entry.data).filter(|entry| entry.kind == EntryKind::Normal) {
+            match state.verify_reads(&entry.data, budget) {
+                Ok(Some(read)) => budget -= read,
+                Ok(None) => return ControlFlow::Break(state.store().log().reader().verify(u64::MAX).err()),
+                Err(error) => return ControlFlow::Break(Some(error)),
+            }
+        }
+        ControlFlow::Continue(())
+    });
+    // Both checks read more than the replay does.
+    let found = found.map_err(damage::of_wal)?.flatten();
+    Ok(found.filter(|_| dry_run(vfs, data_dir, start, wal, member_id).is_err()))
+}
+
+/// Replays every entry after the checkpoint in memory.
+fn dry_run(
+    vfs: &Arc<dyn Vfs>,
+    data_dir: &DataDir,
+    start: &Start,
+    wal: &WalReader,
+    member_id: u64,
+) -> Result<(), StartError> {
+    let reader = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(storage)?;
+    let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
+    let overlay = OverlayVfs::default();
+    for name in vfs.list(&dir).map_err(storage)?.iter().filter(|name| is_segment_name(name)) {
+        vfs.open_read_only(&dir.join(name)).and_then(|file| overlay.insert(name, file)).map_err(storage)?;
+    }
+    let mut state = load(vfs, &dir, start, reader)?;
+    let log = state.store_mut().log_mut();
+    *log = RevLog::open(Arc::new(overlay), &dir, start.log, &log.manifest()).map_err(storage)?;
+    let compression = Compression::new(wal.bytes_from(0) > wal.stored_bytes_from(0));
+    compression.permit(true);
+    log.set_compression(compression);
+    if history::file::is_from_etcd(vfs.as_ref(), data_dir.member_dir()).map_err(storage)? {
+        state.begin_migration();
+    }
+    let mut unannotated = Unannotated::new(wal, member_id, start.etcd_flags.deciding(true));
+    each_logged(wal, state.applied_index() + 1, wal.range().1, |entry| {
+        let entry = unannotated.complete(&state, entry)?;
+        replay_entry(&mut state, &entry).map_err(storage)
+    })
+}
