@@ -19,6 +19,8 @@ pub(crate) enum Fault {
     HiddenCache,
     /// A member needed a snapshot from a leader that retains only kilobytes of log.
     ScarceLog,
+    /// A member was added or fell behind, and installed a snapshot, so its log lacks earlier entries.
+    SkippedLog,
     QuotaExhausted,
     /// Another program or a hidden quota took disk space.
     VanishedSpace,
@@ -78,7 +80,7 @@ allowances! {
     /// A member that is not the only writer of its timeline vouches only for the revision that it reports.
     OutdatedClaim = "outdated-claim" after [SecondHistory, StoreFailure],
     /// The same holds while the timeline ends in a gap, of which a follower learns only at its next poll.
-    UnseenGap = "unseen-gap" after [SmallVolume],
+    UnseenGap = "unseen-gap" after [SmallVolume, SkippedLog],
     /// Nothing commits while no quorum can log the puts that were already admitted.
     QuorumBlocked = "quorum-blocked" after [VanishedSpace],
     /// A login is a log entry, as in etcd, so a member that cannot follow the log serves only clients that have a

@@ -91,6 +91,7 @@ impl Environment for ShellEnv<'_> {
             core.trace.say(core.now_us, &format!("m{index}"), || format!("installs a snapshot at {through}"));
             core.checks.mirror(index).snapshot(through);
             core.snapshots += 1;
+            core.checks.allowances.injected(Fault::SkippedLog);
             if core.options.has_scarce_log() {
                 core.checks.allowances.injected(Fault::ScarceLog);
             }
