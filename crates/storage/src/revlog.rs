@@ -48,7 +48,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Weak,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicU32, AtomicU64, Ordering},
     },
 };
 
@@ -125,6 +125,9 @@ pub struct Usage {
     /// The parts of them that are tombstones, and that are only in memory.
     pub tombstones: u64,
     pub unwritten: u64,
+    /// The bytes that rewrites have set out to copy, and the part of them that is not in the files yet.
+    pub planned: u64,
+    pub uncopied: u64,
     /// See [`RevLog::live_bytes`].
     pub live: u64,
     /// Whether the last write found the disk full.
@@ -153,8 +156,9 @@ pub struct RevLog {
     retired: Vec<RetiredSegment>,
     /// Unlinked segments that readers may still hold.
     unlinked: Vec<Weak<Segment>>,
-    /// Has a strong reference while a planned rewrite is neither installed nor abandoned.
-    planned: Weak<()>,
+    /// Has a strong reference while a planned rewrite is neither installed nor abandoned. It counts the bytes that
+    /// remain to be copied.
+    planned: Weak<AtomicU64>,
     /// Whether the caller is still updating its index for an installed rewrite.
     relocating: bool,
     /// See [`RevLog::set_low_on_space`].
@@ -165,6 +169,7 @@ pub struct RevLog {
     /// See [`Usage`].
     appended_bytes: u64,
     tombstone_bytes: u64,
+    planned_bytes: u64,
     /// If writes are deferred, the files that may have unwritten records, oldest first.
     deferred: Option<Vec<Arc<DeferredFile>>>,
     /// Bytes appended since the caller's last flush, in whole buffers.
@@ -395,6 +400,8 @@ impl RevLog {
             appended: self.appended_bytes,
             tombstones: self.tombstone_bytes,
             unwritten: self.unwritten_bytes() + self.pending.buffer.len() as u64,
+            planned: self.planned_bytes,
+            uncopied: self.planned.upgrade().map_or(0, |bytes| bytes.load(Ordering::Relaxed)),
             live: self.live_bytes,
             lacks_space: self.deferred.iter().flatten().any(|file| file.lacks_space()),
         }

@@ -153,6 +153,9 @@ impl Node {
         account.update(store.log().usage(), self.state.leased_tombstone_bytes(), store.compacted());
         let retired_bytes = store.log().retired_bytes();
         let is_copying = self.checkpoints.is_rewriting() || retired_bytes > 0;
+        if !is_copying {
+            account.settle();
+        }
         if is_copying || self.checkpoints.is_in_progress() {
             account.lend(is_copying, self.now_ms);
         }

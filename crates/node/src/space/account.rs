@@ -37,6 +37,10 @@ pub(crate) struct Account {
     written: u64,
     /// The same count for the measurement in progress.
     written_next: u64,
+    /// The same two counts for the bytes that rewrites have copied.
+    copied: (u64, u64),
+    /// The bytes that rewrites had planned when none last awaited a checkpoint.
+    settled: u64,
     /// The unused space in the files of the write-ahead log, and whether it may create more.
     log: (i64, bool),
     /// The part of the reserve that reclamation is using, and will return.
@@ -62,6 +66,8 @@ impl Account {
             wal_free: UNLIMITED,
             written: 0,
             written_next: 0,
+            copied: (0, 0),
+            settled: 0,
             log: (0, true),
             loan: 0,
             lent: (0, 0),
@@ -78,6 +84,7 @@ impl Account {
     pub(crate) fn store_replaced(&mut self, usage: Usage) {
         let written = usage.appended.saturating_sub(usage.unwritten);
         (self.usage, self.written, self.written_next) = (usage, written, written);
+        (self.copied, self.settled) = ((usage.planned, usage.planned), usage.planned);
         self.grace_from = (usage.appended, usage.tombstones);
         self.snapshot_need.set(0);
     }
@@ -92,7 +99,7 @@ impl Account {
         if is_roomy || compacted != self.compacted && usage.unwritten == 0 && !is_stuck {
             (self.grace_from.1, self.compacted) = (usage.tombstones, compacted);
         }
-        if self.budget.for_entries(self.free()) > self.budget.grace() {
+        if self.budget.for_entries(self.unpromised()) > self.budget.grace() {
             self.grace_from.0 = usage.appended;
         }
     }
@@ -112,6 +119,11 @@ impl Account {
         self.lent = (bytes.max(self.lent_bytes(now_ms)), now_ms + RELEASE_MS);
     }
 
+    /// Records that no rewrite is running or awaits its checkpoint.
+    pub(crate) fn settle(&mut self) {
+        self.settled = self.usage.planned;
+    }
+
     fn lent_bytes(&self, now_ms: u64) -> u64 {
         if now_ms < self.lent.1 { self.lent.0 } else { 0 }
     }
@@ -123,6 +135,7 @@ impl Account {
 
     pub(crate) fn measuring(&mut self) {
         self.written_next = self.usage.appended.saturating_sub(self.usage.unwritten);
+        self.copied.1 = self.usage.planned - self.usage.uncopied;
     }
 
     pub(crate) fn measured(&mut self, space: &DiskSpace, now_ms: u64) {
@@ -131,7 +144,7 @@ impl Account {
         let expected = before.saturating_sub(self.written_next.saturating_sub(self.written));
         (self.free, self.wal_free, self.written) = (known(space.free), known(space.wal_free), self.written_next);
         self.loan = expected.saturating_sub(self.free).min(self.lent_bytes(now_ms));
-        self.budget.checkpoints = space.checkpoint;
+        (self.budget.checkpoints, self.copied.0) = (space.checkpoint, self.copied.1);
     }
 
     /// Returns the store's free space once its records are written. A failed write overrides the measurement, which
@@ -139,6 +152,13 @@ impl Account {
     fn free(&self) -> u64 {
         let pending = self.usage.appended.saturating_sub(self.written);
         if self.usage.lacks_space { 0 } else { self.free.saturating_sub(pending) }
+    }
+
+    /// Returns the part of that space that the current step of reclamation does not need.
+    fn unpromised(&self) -> u64 {
+        let uncopied = self.usage.planned.saturating_sub(self.copied.0.max(self.settled));
+        let is_copying = self.usage.planned > self.settled;
+        self.free().saturating_sub(if is_copying { uncopied + self.budget.for_step() } else { 0 })
     }
 
     /// Returns the last measurement of the fuller volume.
@@ -197,7 +217,7 @@ impl Account {
     fn put_room(&self) -> u64 {
         let of_log = if self.is_log_volume_exhausted() || self.owes_checkpoint { 0 } else { self.log_room() };
         let of_store = (self.free() + self.loan).saturating_sub(self.budget.reserve());
-        of_store.min(self.free()).min(of_log.saturating_sub(self.budget.wal_segment / 8))
+        of_store.min(self.unpromised()).min(of_log.saturating_sub(self.budget.wal_segment / 8))
     }
 
     pub(crate) fn room(&self) -> Room {
@@ -209,8 +229,8 @@ impl Account {
                 .for_tombstones(free + self.loan, usage.live)
                 .min(budget.for_entries(free))
                 .max(grace(usage.tombstones, self.grace_from.1)),
-            entry_bytes: budget.for_entries(free).max(grace(usage.appended, self.grace_from.0)),
-            snapshot_lacks_bytes: self.snapshot_need.0.load(Ordering::Relaxed).saturating_sub(self.free),
+            entry_bytes: budget.for_entries(self.unpromised()).max(grace(usage.appended, self.grace_from.0)),
+            snapshot_lacks_bytes: budget.snapshot_shortfall(self.snapshot_need.0.load(Ordering::Relaxed), self.free),
             ..Room::default()
         }
     }
@@ -259,6 +279,29 @@ impl Account {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn puts_cannot_take_the_space_of_a_copy_that_has_not_run_yet() {
+        let mut usage = Usage::default();
+        let mut account = Account::new(Budget::new(64 << 20, 16 << 20), SnapshotNeed::default(), usage);
+        let mut put_mib = |planned: u64, uncopied: u64, free: u64| {
+            (usage.planned, usage.uncopied) = (planned << 20, uncopied << 20);
+            account.update(usage, 0, 0);
+            account.lend(true, 0);
+            account.measuring();
+            account.measured(&DiskSpace { free: Some(free << 20), wal_free: None, checkpoint: 0, loss: None }, 0);
+            account.room().put_bytes >> 20
+        };
+        assert_eq!(put_mib(0, 0, 124), 32);
+        assert_eq!(put_mib(60, 60, 76), 0, "the log took the missing space");
+        assert_eq!(put_mib(60, 12, 76), 32, "the copy took it");
+    }
+
+    #[test]
+    fn the_space_requested_for_a_snapshot_also_covers_the_ballast_and_the_log() {
+        let budget = Budget::new(64 << 20, 16 << 20);
+        assert_eq!([0, 100].map(|free| budget.snapshot_shortfall(100 << 20, free << 20) >> 20), [120, 0]);
+    }
 
     #[test]
     fn compactions_stop_admitting_tombstones_once_no_checkpoint_fits() {

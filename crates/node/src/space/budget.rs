@@ -62,6 +62,12 @@ impl Budget {
         bytes.saturating_add(self.grace())
     }
 
+    /// Returns the space to ask the operator for, if a snapshot `needs` more than is `free`. The ballast and the next
+    /// segment of the log take their part of it first.
+    pub(super) fn snapshot_shortfall(&self, needs: u64, free: u64) -> u64 {
+        if needs > free { (needs - free).saturating_add(self.ballast() + self.wal_segment) } else { 0 }
+    }
+
     /// Returns the free space that a new member with this much data needs in its data directory, and the part of it
     /// that is in the directory of its write-ahead log.
     pub fn for_new_member(&self, store_bytes: u64, log_bytes: u64) -> (u64, u64) {
@@ -71,6 +77,11 @@ impl Budget {
     /// Returns the most that a step of reclamation may copy, so that the checkpoint that completes it still fits.
     pub(super) fn for_copy(&self, free: u64) -> u64 {
         free.saturating_sub(self.checkpoints / 2 + self.grace())
+    }
+
+    /// Returns the margin for such a step. Before its checkpoint, the log may need a segment and the index may grow.
+    pub(super) fn for_step(&self) -> u64 {
+        self.wal_segment + self.checkpoints / 2
     }
 
     /// Returns the most that a member may store to keep up with its leader.

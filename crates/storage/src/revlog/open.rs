@@ -94,6 +94,7 @@ fn load(
         allowance: super::Allowance { copy_bytes: u64::MAX, garbage_bytes: options.segment_bytes / 2 },
         appended_bytes: 0,
         tombstone_bytes: 0,
+        planned_bytes: 0,
         deferred: None,
         burst_bytes: 0,
         compression: Compression::default(),

@@ -32,7 +32,7 @@ use std::{
     path::PathBuf,
     sync::{
         Arc,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicU32, AtomicU64, Ordering},
     },
 };
 
@@ -112,7 +112,7 @@ pub struct RewritePlan {
     next_id: Arc<AtomicU32>,
     segments: Vec<Arc<Segment>>,
     compresses: bool,
-    token: Arc<()>,
+    token: Arc<AtomicU64>,
 }
 
 /// A rewrite whose new files are complete and durable. Dropping it without installing it removes the files.
@@ -121,7 +121,7 @@ pub struct RewriteDone {
     old: Vec<Arc<Segment>>,
     new: Vec<Arc<Segment>>,
     moves: Moves,
-    _token: Arc<()>,
+    _token: Arc<AtomicU64>,
 }
 
 /// Unlinks replaced segments.
@@ -176,7 +176,9 @@ impl RevLog {
         let segments = sealed[chosen?].to_vec();
         // This drops the references to written files, which would keep their space in use.
         drop(self.write_job());
-        let token = Arc::new(());
+        let copy_bytes: u64 = segments.iter().map(|segment| Size::of(segment, segment.end()).live).sum();
+        self.planned_bytes += copy_bytes;
+        let token = Arc::new(AtomicU64::new(copy_bytes));
         self.planned = Arc::downgrade(&token);
         Some(RewritePlan {
             vfs: self.vfs.clone(),
@@ -503,6 +505,8 @@ struct Output {
     sole_input: Option<Arc<Segment>>,
     /// The total size of the records so far.
     bytes: u64,
+    /// The part of the planned copy that is not in the files yet.
+    uncopied: Arc<AtomicU64>,
 }
 
 struct OutputSegment {
@@ -534,6 +538,7 @@ impl Output {
             encoder: Encoder::default(),
             sole_input: plan.segments.first().filter(|_| plan.segments.len() == 1).cloned(),
             bytes: 0,
+            uncopied: plan.token.clone(),
         }
     }
 
@@ -603,6 +608,8 @@ impl Output {
             next.write(&mut self.files, &self.buffer[self.split..])?;
             self.current = Some(next);
         }
+        let uncopied = self.uncopied.load(Ordering::Relaxed).saturating_sub(self.buffer.len() as u64);
+        self.uncopied.store(uncopied, Ordering::Relaxed);
         self.buffer.clear();
         self.buffer.shrink_to(COPY_BYTES * 2);
         Ok(())
