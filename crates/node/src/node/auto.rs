@@ -94,9 +94,17 @@ impl Node {
             if condition == Condition::SnapshotSpace {
                 let bytes = self.published.facts.snapshot_lacks_bytes;
                 finding.text += &format!(" It needs {bytes} more bytes ({} MiB).", bytes.div_ceil(1 << 20));
-            } else if condition == Condition::DiskFull && self.state.store().log().usage().lacks_space {
+            } else if condition == Condition::DiskFull {
+                let (store, reserve) = (self.state.store(), self.space.account.budget.reserve());
+                let is_empty =
+                    store.compacted() == store.revision() && self.published.view.totals(b"\0", b"\0").keys == 0;
                 // Nothing is reclaimed before a checkpoint, which needs all records on disk.
-                finding.text = format!("{} {}", condition.row().message, Condition::DiskBehind.row().remedy);
+                if is_empty || store.log().usage().lacks_space {
+                    finding.text = format!("{} {}", condition.row().message, Condition::DiskBehind.row().remedy);
+                }
+                if report.free_bytes.is_some_and(|free| free <= reserve) {
+                    finding.text += &format!(" Its reserve of {} MiB must stay free.", reserve.div_ceil(1 << 20));
+                }
             }
             report.add(finding);
         }

@@ -11,9 +11,10 @@ use cetera_storage::wal::WalError;
 const REPLACE: &str = "replace this member: move its data directory and any --wal-dir aside, run `etcdctl member \
     remove` and `etcdctl member add`, and start it with the printed settings (with --initial-cluster-state=auto, skip \
     both commands)";
-const SALVAGE: &str = "restore a backup, or salvage the data: stop all members, run `cetera util snapshot salvage \
-    DATA_DIR FILE` on the least damaged one, move their data directories and any --wal-dir aside, and run `cetera util \
-    snapshot restore FILE` for each with its --data-dir, --name, --initial-cluster and --initial-advertise-peer-urls";
+const SALVAGE: &str = "salvage the data: stop all members, run `cetera util snapshot salvage DATA_DIR FILE` on each, \
+    and take the file with the highest revision, or a backup if that is as new; an undamaged member may be behind. Then \
+    move their data directories and any --wal-dir aside, and run `cetera util snapshot restore FILE` for each with its \
+    --data-dir, --name, --initial-cluster and --initial-advertise-peer-urls";
 
 /// Gives both remedies, because a damaged member may be unable to tell whether it has peers.
 pub(super) fn explain(error: impl fmt::Display) -> String {
