@@ -157,6 +157,8 @@ impl Runbook {
         let snapshot = self.download(voters[0])?;
         let restore = self.plan_restore(snapshot, &voters, TOKEN);
         self.restore(&restore, &voters)?;
+        // Messages in flight die with their connections.
+        self.script.wait_us(100_000);
         self.start(&[&voters[..], &[replica]].concat());
         self.cluster = restore.cluster(&voters);
         self.verify()?;

@@ -48,12 +48,14 @@ impl Runbook {
             self.await_waiting(&voters, "which is unreachable and may have newer data")?;
             self.script.start(replica);
         }
-        if !is_newer {
+        let advice = format!("continue from {},", self.auto(replica).plan.own.name);
+        let waited = is_newer.then(|| self.await_waiting(&voters, &advice));
+        // A newer replica may archive the last write itself. Settling checks that the restore then has it.
+        if !is_newer || voters.iter().any(|machine| self.script.id(*machine) != 0) {
             self.expect_bump()?;
             return self.settle(&[]);
         }
-        let advice = format!("continue from {},", self.auto(replica).plan.own.name);
-        self.await_waiting(&voters, &advice)?;
+        waited.transpose()?;
         self.auto(replica).plan.is_replica = false;
         self.cluster.machines.insert(0, replica);
         voters.iter().for_each(|machine| self.update_list(*machine));
@@ -64,7 +66,10 @@ impl Runbook {
     /// Checks that these machines stay empty, and give `reason`.
     fn await_waiting(&mut self, machines: &[usize], reason: &str) -> Step {
         self.script.until(&format!("the empty members say {reason:?}"), |script| {
-            machines.iter().all(|at| script.world.hosts[*at].report().is_some_and(|it| it.problem.contains(reason)))
+            machines.iter().any(|at| script.id(*at) != 0)
+                || machines
+                    .iter()
+                    .all(|at| script.world.hosts[*at].report().is_some_and(|it| it.problem.contains(reason)))
         })?;
         self.stay_empty(machines, REPLACEMENT)
     }
