@@ -482,6 +482,7 @@ class Values(unittest.TestCase):
             "securityContext={}",
         ],
         "these belong to all charts of a release": ["global={}", 'global={"other": 0}'],
+        "YAML reads the default, off, as false": ["console=false"],
         "only the hooks use it, and they need an API server; see conformance/programs/chart": ['hookTimeout="9m"'],
         "this is the default of a value that values.yaml omits": [
             "auth.rbac.create=false",
