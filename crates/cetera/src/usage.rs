@@ -72,8 +72,9 @@ pub(crate) fn stray_argument(error: &str) -> i32 {
 /// Reports an unknown server flag in `args`, and returns the exit code.
 pub(crate) fn unknown_server_flag(args: &[OsString]) -> Option<i32> {
     let Err(Stop::Usage(error)) = Values::defaults().parse(args, &mut Vec::new()) else { return None };
-    // The server explains a malformed value, and prints its version for `-V`.
-    let name = error.strip_prefix("flag provided but not defined: -").filter(|name| *name != "V")?;
+    // The server explains a malformed value, prints its version for `-V`, and expands the image's default command.
+    let is_unknown = |name: &&str| !["V", "listen-all-if-unconfigured"].contains(name);
+    let name = error.strip_prefix("flag provided but not defined: -").filter(is_unknown)?;
     let server = SECTIONS.iter().flat_map(|section| section.flags).map(|flag| flag.name).chain(["help", "help-all"]);
     // A misspelled flag of the client can hide the command that follows it.
     let has_command = args.iter().any(|word| word.to_str().and_then(commands::find).is_some());

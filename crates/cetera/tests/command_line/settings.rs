@@ -8,6 +8,12 @@ use super::store::Store;
 const UNBINDABLE: &str = "export ETCD_{LISTEN,ADVERTISE}_CLIENT_URLS=unix:///dev/null/client";
 
 #[test]
+fn the_default_argument_of_the_image_reaches_the_server() {
+    let line = format!("{UNBINDABLE}; cetera --listen-all-if-unconfigured");
+    Store::without_server().reports(&format!("export ETCD_LOG_LEVEL=loud; {line}"), 1, "loud");
+}
+
+#[test]
 fn a_near_miss_starts_no_server() {
     let store = Store::without_server();
     for line in ["-v", "--v", "-V", "--name --version"] {
