@@ -188,6 +188,7 @@ impl Node {
         self.space.window = window.map_or(usize::MAX, |bytes| bytes.max(budget.grace()) as usize);
         for (&member, room) in self.space.others.iter().filter(|(_, room)| room.snapshot_lacks_bytes > 0) {
             // The store may have shrunk since the member refused it.
+            self.outgoing.drop_if_larger(room.entry_bytes);
             if self.state.store().log().disk_bytes() + budget.checkpoints / 2 > room.entry_bytes {
                 self.outgoing.postpone(member, self.now_ms);
             }

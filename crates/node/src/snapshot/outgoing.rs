@@ -200,6 +200,13 @@ impl OutgoingSnapshots {
         self.current = None;
     }
 
+    /// Drops the current snapshot if it exceeds `bytes` and nobody is using it. A later one may be smaller.
+    pub(crate) fn drop_if_larger(&mut self, bytes: u64) {
+        if self.sending.is_empty() && self.wanted.is_empty() {
+            self.current.take_if(|(it, _)| it.files.iter().map(|(file, _)| file.bytes).sum::<u64>() > bytes);
+        }
+    }
+
     /// Drops the current snapshot if it has been unused for a while, or if the log, which starts at `first_index`, no
     /// longer continues from it.
     pub(crate) fn expire_current(&mut self, first_index: u64, now_ms: u64) {
