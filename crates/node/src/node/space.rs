@@ -187,9 +187,11 @@ impl Node {
         let window = self.admission().filter(|it| it.put > 0).map(|it| it.entry.min(it.put + budget.base) / 4);
         self.space.window = window.map_or(usize::MAX, |bytes| bytes.max(budget.grace()) as usize);
         for (&member, room) in self.space.others.iter().filter(|(_, room)| room.snapshot_lacks_bytes > 0) {
-            // The store may have shrunk since the member refused it.
-            self.outgoing.drop_if_larger(room.entry_bytes);
-            if self.state.store().log().disk_bytes() + budget.checkpoints / 2 > room.entry_bytes {
+            // The store may have shrunk since the member refused it. Otherwise, the refused snapshot is kept, because
+            // the member asks for the space that it needs.
+            let bytes = self.state.store().log().disk_bytes() + budget.checkpoints / 2;
+            self.outgoing.drop_if_larger(bytes.max(room.entry_bytes));
+            if bytes > room.entry_bytes {
                 self.outgoing.postpone(member, self.now_ms);
             }
         }
