@@ -86,6 +86,8 @@ allowances! {
     /// A login is a log entry, as in etcd, so a member that cannot follow the log serves only clients that have a
     /// token.
     BlockedLogin = "blocked-login" after [SmallVolume],
+    /// A member may ask for space once more, if a newer snapshot is larger than the one that it refused.
+    GrownSnapshot = "grown-snapshot" after [SmallVolume],
     /// A member that does not compress while others do may be full alone, and need a larger volume.
     FullAlone = "full-alone" after [SmallVolume],
     /// A reverted member may exit with the error that names an old copy.

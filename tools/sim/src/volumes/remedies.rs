@@ -33,12 +33,23 @@ impl Volumes {
 
     /// Adds exactly the bytes that a member says its snapshot lacks.
     pub(super) fn make_room_for_snapshot(&mut self, machine: usize) -> Step {
-        let node = self.script.world.hosts[machine].node();
-        let bytes = node.map_or(0, |node| node.published().facts.snapshot_lacks_bytes);
+        let (bytes, before) = (self.snapshot_lacks_bytes(machine), self.script.applied(machine));
+        let needed = self.free_bytes(machine) + bytes;
         self.note("enlarge-for-snapshot", (machine, bytes));
         self.resize(machine, self.capacities[machine] + bytes);
-        let before = self.script.applied(machine);
-        self.script.until("the stated bytes let the snapshot in", |script| script.applied(machine) > before)
+        let caught_up =
+            self.script.until("the stated bytes let the snapshot in", |script| script.applied(machine) > before);
+        let lacks = self.snapshot_lacks_bytes(machine);
+        let has_grown = caught_up.is_err() && lacks > 0 && self.free_bytes(machine) + lacks > needed;
+        if has_grown && self.script.allowances().grant(Allowance::GrownSnapshot) {
+            self.resize(machine, self.capacities[machine] + lacks);
+            return self.script.until("the new figure lets the snapshot in", |script| script.applied(machine) > before);
+        }
+        caught_up
+    }
+
+    fn snapshot_lacks_bytes(&self, machine: usize) -> u64 {
+        self.script.world.hosts[machine].node().map_or(0, |node| node.published().facts.snapshot_lacks_bytes)
     }
 
     /// Deletes the prefix that filled the volumes, which must be enough. The exception is a member that does not
