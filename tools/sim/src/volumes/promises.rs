@@ -84,7 +84,8 @@ impl Volumes {
         let is_blocked = |voter| {
             self.free_bytes(voter) < WAL_SEGMENT_BYTES + 4_096
                 && (self.script.world.hosts[voter].log_awaits_space()
-                    || self.conditions(voter).contains(Condition::DiskBehind))
+                    || self.conditions(voter).contains(Condition::DiskBehind)
+                    || self.conditions(voter).contains(Condition::SnapshotSpace))
         };
         if !self.is_sudden || !self.is_quorum(is_blocked) || !self.script.allowances().grant(Allowance::QuorumBlocked) {
             return Err(error);
