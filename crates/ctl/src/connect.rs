@@ -9,9 +9,9 @@ pub(crate) mod unreachable;
 
 use crate::cli::{Flag, Invocation, Values, print, warn};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
-use crate::log;
 use crate::printer::{Format, Output, Text};
 use crate::prompt;
+use cetera_args::log;
 use cetera_etcd::raw::ParsedEndpoint;
 use cetera_etcd::{Client, ClientBuilder, Endpoints, Tls};
 use cetera_formats as go;

@@ -24,8 +24,9 @@ pub use cetera_etcd::raw::redact_keys;
 // Older releases defined these here.
 #[doc(hidden)]
 pub use {
-    cetera_args::{API_VERSION, VERSION, bytes_text, completion_script, exit, log, main as run, table_text},
+    cetera_args::{API_VERSION, VERSION, bytes_text, completion_script, exit, main as run, table_text},
     cetera_formats::json_string,
+    cetera_log::tool as log,
 };
 
 use std::ffi::OsString;

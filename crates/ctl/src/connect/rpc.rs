@@ -4,8 +4,8 @@
 
 use super::{hint, unreachable};
 use crate::exit::Exit;
-use crate::log;
 use bytes::Bytes;
+use cetera_args::log;
 use cetera_etcd::raw::{RawWatcher, RetryPolicy, Status, is_read_only};
 use cetera_etcd::{Client, Code, FailedAttempt, prefix_end};
 use cetera_formats as go;
