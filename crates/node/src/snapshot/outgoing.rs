@@ -200,7 +200,7 @@ impl OutgoingSnapshots {
         self.current = None;
     }
 
-    /// Drops the current snapshot if it exceeds `bytes` and nobody is using it. A later one may be smaller.
+    /// Drops the current snapshot if it exceeds `bytes` and no transfer needs it. A later one may be smaller.
     pub(crate) fn drop_if_larger(&mut self, bytes: u64) {
         if self.sending.is_empty() && self.wanted.is_empty() {
             self.current.take_if(|(it, _)| it.files.iter().map(|(file, _)| file.bytes).sum::<u64>() > bytes);
