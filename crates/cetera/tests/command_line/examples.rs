@@ -177,17 +177,21 @@ fn prepare(store: &Store, command: &str, text: &str) -> (Cluster, String) {
     cluster[0].launch.data_dir = store.path("default.etcd");
     let mut cluster = start(cluster, &store.endpoint);
     let client = cluster[0].client();
+    let await_archive = |revision: u32| {
+        let restore =
+            format!(r#"cetera backup restore "file://$PWD/archive" --to-revision={revision} --output=probe{revision}"#);
+        until(&restore, || !has_archive || succeeds(store, &restore));
+    };
     client.put("greeting", "hello").expect("put");
+    // Revisions before the first base backup cannot be restored.
+    await_archive(2);
     for revision in 3..=if has_archive || text.contains(" 41") { 41 } else { 3 } {
         client.put("/app/config", &revision.to_string()).expect("put");
     }
     for (_, script) in ASSUMPTIONS.iter().filter(|(texts, _)| texts.iter().any(|it| text.contains(it))) {
         store.ok(script);
     }
-    if has_archive {
-        let restore = r#"cetera backup restore "file://$PWD/archive" --to-revision=41 --output=probe"#;
-        until("the archive is complete", || succeeds(store, restore));
-    }
+    await_archive(41);
     let mut id = String::new();
     if text.contains(LEASE) {
         id = store.ok("cetera lease grant 600 | cut -d' ' -f2").trim().to_owned();
