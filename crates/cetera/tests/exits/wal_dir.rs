@@ -38,7 +38,8 @@ fn a_copy_never_uses_the_log_of_the_original() {
     site.assert_fails("copy", None, "outdated copy");
     site.assert_fails("hot", None, "it is a copy of");
     site.assert_fails("data", None, "another process is using this data directory");
-    // The original is hidden, as it would be from another container.
+    original.line("put live 1");
+    // The original is hidden, as it would be from another container. If it notices that, it rejects writes.
     site.sh("mv data hidden");
     site.assert_fails("hot", None, "another process is using this write-ahead log");
     site.sh("mv hidden data");
@@ -46,7 +47,6 @@ fn a_copy_never_uses_the_log_of_the_original() {
         site.start(data, wal).line("put drill 1");
         assert_eq!(keys_of(&site.start(data, None)), "a drill");
     }
-    original.line("put live 1");
     drop(original);
 
     site.assert_refused("data", Some("complete-wal"), "move its files");
