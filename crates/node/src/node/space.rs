@@ -141,7 +141,8 @@ impl Node {
             let (bytes, seed) = (self.space.account.budget.ballast(), self.config.nonce ^ self.now_ms);
             effects.jobs.push(Job::HoldSpace { bytes, seed });
         }
-        if self.space.account.take_rescue_due(|| self.state.store().log().garbage_bytes()) {
+        let log_bytes = self.retention.wal.stored_bytes_from(1);
+        if self.space.account.take_rescue_due(log_bytes, || self.state.store().log().garbage_bytes()) {
             effects.jobs.push(Job::ReleaseSpace { kept_bytes: self.space.account.budget.ballast() / 2 });
         }
     }
@@ -153,12 +154,7 @@ impl Node {
         account.update(store.log().usage(), self.state.leased_tombstone_bytes(), store.compacted());
         let retired_bytes = store.log().retired_bytes();
         let is_copying = self.checkpoints.is_rewriting() || retired_bytes > 0;
-        if !is_copying {
-            account.settle();
-        }
-        if is_copying || self.checkpoints.is_in_progress() {
-            account.lend(is_copying, self.now_ms);
-        }
+        account.set_work(self.checkpoints.is_in_progress(), is_copying, self.now_ms);
         if index > self.space.own.index && !self.health.is_fenced() {
             // A member that applies entries needs no snapshot.
             account.snapshot_need.set(0);

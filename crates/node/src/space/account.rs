@@ -39,6 +39,9 @@ pub(crate) struct Account {
     written_next: u64,
     /// The same two counts for the bytes that rewrites have copied.
     copied: (u64, u64),
+    /// The same two counts for the bytes that the store has appended, whether or not they are written.
+    appended: (u64, u64),
+    is_checkpointing: bool,
     /// The bytes that rewrites had planned when none last awaited a checkpoint.
     settled: u64,
     /// The unused space in the files of the write-ahead log, and whether it may create more.
@@ -67,6 +70,8 @@ impl Account {
             written: 0,
             written_next: 0,
             copied: (0, 0),
+            appended: (0, 0),
+            is_checkpointing: false,
             settled: 0,
             log: (0, true),
             loan: 0,
@@ -85,6 +90,7 @@ impl Account {
         let written = usage.appended.saturating_sub(usage.unwritten);
         (self.usage, self.written, self.written_next) = (usage, written, written);
         (self.copied, self.settled) = ((usage.planned, usage.planned), usage.planned);
+        self.appended = (usage.appended, usage.appended);
         self.grace_from = (usage.appended, usage.tombstones);
         self.snapshot_need.set(0);
     }
@@ -113,15 +119,16 @@ impl Account {
         self.log = (unused, may_grow);
     }
 
-    /// Records that a checkpoint, and possibly a copy of a segment, are using the reserve.
-    pub(crate) fn lend(&mut self, is_copying: bool, now_ms: u64) {
-        let bytes = self.budget.checkpoints + if is_copying { self.budget.store_segment } else { 0 };
-        self.lent = (bytes.max(self.lent_bytes(now_ms)), now_ms + RELEASE_MS);
-    }
-
-    /// Records that no rewrite is running or awaits its checkpoint.
-    pub(crate) fn settle(&mut self) {
-        self.settled = self.usage.planned;
+    /// Records whether a checkpoint is running, and whether a copy is running or awaits one. Both may use the reserve.
+    pub(crate) fn set_work(&mut self, is_checkpointing: bool, is_copying: bool, now_ms: u64) {
+        self.is_checkpointing = is_checkpointing;
+        if !is_copying {
+            self.settled = self.usage.planned;
+        }
+        if is_checkpointing || is_copying {
+            let bytes = self.budget.checkpoints + if is_copying { self.budget.store_segment } else { 0 };
+            self.lent = (bytes.max(self.lent_bytes(now_ms)), now_ms + RELEASE_MS);
+        }
     }
 
     fn lent_bytes(&self, now_ms: u64) -> u64 {
@@ -136,6 +143,7 @@ impl Account {
     pub(crate) fn measuring(&mut self) {
         self.written_next = self.usage.appended.saturating_sub(self.usage.unwritten);
         self.copied.1 = self.usage.planned - self.usage.uncopied;
+        self.appended.1 = self.usage.appended;
     }
 
     pub(crate) fn measured(&mut self, space: &DiskSpace, now_ms: u64) {
@@ -145,6 +153,7 @@ impl Account {
         (self.free, self.wal_free, self.written) = (known(space.free), known(space.wal_free), self.written_next);
         self.loan = expected.saturating_sub(self.free).min(self.lent_bytes(now_ms));
         (self.budget.checkpoints, self.copied.0) = (space.checkpoint, self.copied.1);
+        self.appended.0 = self.appended.1;
     }
 
     /// Returns the store's free space once its records are written. A failed write overrides the measurement, which
@@ -154,11 +163,13 @@ impl Account {
         if self.usage.lacks_space { 0 } else { self.free.saturating_sub(pending) }
     }
 
-    /// Returns the part of that space that the current step of reclamation does not need.
+    /// Returns the part of that space that the current copy or checkpoint does not need. Until it ends, the write-ahead
+    /// log grows as fast as the store.
     fn unpromised(&self) -> u64 {
         let uncopied = self.usage.planned.saturating_sub(self.copied.0.max(self.settled));
-        let is_copying = self.usage.planned > self.settled;
-        self.free().saturating_sub(if is_copying { uncopied + self.budget.for_step() } else { 0 })
+        let logged = self.usage.appended.saturating_sub(self.appended.0);
+        let is_busy = self.is_checkpointing || self.usage.planned > self.settled;
+        self.free().saturating_sub(if is_busy { uncopied + logged + self.budget.for_step() } else { 0 })
     }
 
     /// Returns the last measurement of the fuller volume.
@@ -259,13 +270,14 @@ impl Account {
         !std::mem::replace(&mut self.has_ballast, fits) && fits
     }
 
-    /// Returns whether to free the space that is held back, because reclamation has none, and would return more. This
-    /// happens once per shortage and checkpoint.
-    pub(crate) fn take_rescue_due(&mut self, garbage_bytes: impl FnOnce() -> u64) -> bool {
+    /// Returns whether to free the space that is held back, because reclamation has none, and would return more of the
+    /// store's garbage and of the log's `log_bytes`. This happens once per shortage and checkpoint.
+    pub(crate) fn take_rescue_due(&mut self, log_bytes: u64, garbage_bytes: impl FnOnce() -> u64) -> bool {
         self.has_made_room &= self.owes_checkpoint || !self.can_write();
+        let excess = log_bytes.saturating_sub(self.budget.log_files() * self.budget.wal_segment);
         let is_due = !self.has_made_room
             && (self.owes_checkpoint || self.budget.for_copy(self.free()) == 0)
-            && garbage_bytes() > self.budget.ballast();
+            && excess + garbage_bytes() > self.budget.ballast();
         self.has_made_room |= is_due;
         is_due
     }
@@ -287,7 +299,7 @@ mod tests {
         let mut put_mib = |planned: u64, uncopied: u64, free: u64| {
             (usage.planned, usage.uncopied) = (planned << 20, uncopied << 20);
             account.update(usage, 0, 0);
-            account.lend(true, 0);
+            account.set_work(false, true, 0);
             account.measuring();
             account.measured(&DiskSpace { free: Some(free << 20), wal_free: None, checkpoint: 0, loss: None }, 0);
             account.room().put_bytes >> 20
@@ -295,6 +307,29 @@ mod tests {
         assert_eq!(put_mib(0, 0, 124), 32);
         assert_eq!(put_mib(60, 60, 76), 0, "the log took the missing space");
         assert_eq!(put_mib(60, 12, 76), 32, "the copy took it");
+    }
+
+    #[test]
+    fn a_log_that_grows_during_a_slow_checkpoint_leaves_room_for_it() {
+        let (budget, mut usage) = (Budget::new(64 << 20, 16 << 20), Usage::default());
+        let mut account = Account::new(budget, SnapshotNeed::default(), usage);
+        let (free, checkpoint) = (100 << 20, 8 << 20);
+        account
+            .measured(&DiskSpace { free: Some(free), wal_free: Some(free), checkpoint: 2 * checkpoint, loss: None }, 0);
+        account.set_work(true, false, 0);
+        while account.room().entry_bytes >= 2 << 20 {
+            usage.appended += 1 << 20;
+            account.update(usage, 0, 0);
+        }
+        let used = usage.appended + usage.appended.next_multiple_of(budget.wal_segment);
+        assert!((free / 2..free - checkpoint).contains(&used), "{used}");
+    }
+
+    #[test]
+    fn the_ballast_is_released_for_a_checkpoint_that_would_shorten_the_log() {
+        let mut account = Account::new(Budget::new(64 << 20, 16 << 20), SnapshotNeed::default(), Usage::default());
+        account.owes_checkpoint = true;
+        assert_eq!([32, 160].map(|log: u64| account.take_rescue_due(log << 20, || 0)), [false, true]);
     }
 
     #[test]
@@ -316,7 +351,7 @@ mod tests {
         };
         account.owes_checkpoint = true;
         assert_eq!(delete_and_compact(&mut account), budget.grace(), "more garbage justifies releasing the ballast");
-        assert!(account.take_rescue_due(|| 5 << 20));
+        assert!(account.take_rescue_due(0, || 5 << 20));
         assert_eq!(delete_and_compact(&mut account), 0);
         account.checkpointed();
         assert_eq!(delete_and_compact(&mut account), budget.grace());
