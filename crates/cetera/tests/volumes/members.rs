@@ -1,6 +1,8 @@
 //! Tests admission, reclamation and catching up on volumes that are full or unequal.
 
-use cetera_testbed::volume::with_own_mounts;
+use cetera_testbed::Cluster;
+use cetera_testbed::volume::{Volume, with_own_mounts};
+use cetera_testbed::wait::eventually;
 
 use super::{
     AUTO, UNIT, await_finding, await_writes, compact, count, deletion, fill, noise, prepare, put, start,
@@ -58,26 +60,62 @@ fn a_member_without_room_falls_behind_and_does_not_stop_writes() {
     });
 }
 
+/// Starts a cluster whose third member needs a snapshot, and has no room for it.
+fn start_with_a_snapshot_that_does_not_fit() -> (Vec<Volume>, Cluster) {
+    let (volumes, mut cluster) = prepare(&[900; 3], &[AUTO]);
+    cluster.iter_mut().for_each(|member| member.launch.set_env("CETERA_TEST_CATCH_UP_ENTRIES", 1));
+    cluster.start_all().settle();
+    let (client, value) = (cluster[0].client(), noise(1, UNIT));
+    (0..245).for_each(|number| when_it_fits(|| put(&client, &format!("key/{number}"), &value)));
+    cluster.settle();
+    cluster[2].stop();
+    await_finding(&cluster[0], "member_down");
+    (0..130).for_each(|_| when_it_fits(|| put(&client, "hot", &value)));
+    volumes[2].resize_to_leave(150 * UNIT);
+    cluster[2].start();
+    (volumes, cluster)
+}
+
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn the_status_says_how_much_space_a_snapshot_lacks() {
     with_own_mounts(|| {
-        let (volumes, mut cluster) = prepare(&[900; 3], &[AUTO]);
-        cluster.iter_mut().for_each(|member| member.launch.set_env("CETERA_TEST_CATCH_UP_ENTRIES", 1));
-        cluster.start_all().settle();
-        let (client, value) = (cluster[0].client(), noise(1, UNIT));
-        (0..245).for_each(|number| when_it_fits(|| put(&client, &format!("key/{number}"), &value)));
-        cluster.settle();
-        cluster[2].stop();
-        await_finding(&cluster[0], "member_down");
-        (0..130).for_each(|_| when_it_fits(|| put(&client, "hot", &value)));
-        volumes[2].resize_to_leave(150 * UNIT);
-        cluster[2].start();
+        let (volumes, cluster) = start_with_a_snapshot_that_does_not_fit();
         let text = await_finding(&cluster[0], "snapshot_space");
         assert!(text.contains("m3") && (text.contains(" MB") || text.contains(" MiB")), "{text}");
         volumes[2].resize_to_leave(900 * UNIT);
         await_writes(&cluster[2]);
         assert_eq!(count(&cluster[2].client(), "hot"), 1);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_refused_snapshot_is_replaced_once_the_store_has_shrunk() {
+    with_own_mounts(|| {
+        let (_volumes, cluster) = start_with_a_snapshot_that_does_not_fit();
+        await_finding(&cluster[0], "snapshot_space");
+        let client = cluster[0].client();
+        when_it_fits(|| client.call::<()>("KV/DeleteRange", &deletion("key/")));
+        compact(&client);
+        await_writes(&cluster[2]);
+        assert_eq!(["key/", "hot"].map(|prefix| count(&cluster[2].client(), prefix)), [0, 1]);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn puts_resume_once_the_reserve_in_the_status_is_free() {
+    with_own_mounts(|| {
+        let (volumes, cluster) = start(&[400], &[AUTO]);
+        volumes[0].resize_to_leave(40 * UNIT);
+        let mib: u64 = eventually("the size of the reserve", || {
+            let text = await_finding(&cluster[0], "disk_full");
+            text.split_once("reserve of ").and_then(|(_, rest)| rest.split_once(" MiB")?.0.parse().ok()).ok_or(text)
+        });
+        assert_eq!(mib, (92 * UNIT).div_ceil(1 << 20));
+        volumes[0].resize_to_leave(mib << 20);
+        await_writes(&cluster[0]);
     });
 }
 
