@@ -89,6 +89,11 @@ impl Volumes {
     }
 
     fn batch(&mut self, load: Load) -> Request {
+        // If the response is lost and the other keys are overwritten, this one tells the checker the revision.
+        let witness = (load.keys < u64::MAX).then(|| {
+            let (value, key) = (self.script.value(), format!("{BULK}w{}", self.script.world.core.unique));
+            pb::PutRequest { key: key.into(), value, ..Default::default() }
+        });
         let puts = (0..REQUEST_BYTES as usize / (load.key_bytes + load.value_bytes)).map(|_| {
             let (prefix, lease) = match (self.rng.chance(load.kept_per_mille), self.rng.chance(load.leased_per_mille)) {
                 (true, _) => (KEPT, 0),
@@ -100,9 +105,10 @@ impl Volumes {
             value.extend(shared_text(load.value_bytes / 2));
             value.resize_with(load.value_bytes, || self.rng.within(0x28, 0x7e) as u8);
             let key = format!("{prefix}{:01$}", self.script.world.core.unique % load.keys, load.key_bytes);
-            let put = pb::PutRequest { key: key.into(), value: value.into(), lease, ..Default::default() };
-            pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) }
+            pb::PutRequest { key: key.into(), value: value.into(), lease, ..Default::default() }
         });
+        let puts =
+            puts.chain(witness).map(|put| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) });
         Request::Txn(pb::TxnRequest { success: puts.collect(), ..Default::default() })
     }
 
