@@ -13,6 +13,7 @@ from .pages import Block, shows
 
 # The key that the operator reads after a recovery.
 KEY = "app/0"
+CHECK = "recovery.md#check-the-data"
 
 FENCING = re.compile("state of this member|fenced member|repair complete")
 CONFLICT = re.compile("different cluster history|no quorum within its cluster history")
@@ -129,7 +130,9 @@ class Cluster:
         eventually(check)
 
     def check_data(self, steps: Procedure, host: Host) -> None:
-        """Runs the check that ends a recovery, and compares its output with the expected contents."""
+        """Runs the procedure's own check or else the shared one, and compares its output with the expected contents."""
+        if not any("--count-only" in block.text for block in steps.blocks):
+            steps = self.follow(CHECK, steps.edits)
         lines = steps.run("--count-only", host).splitlines()
         value = base64.b64decode(self.expected.keys[encode(KEY)]["value"]).decode()
         for line in (f'"Revision" : {self.expected.revision}', f'"Count" : {len(self.expected.keys)}', KEY, value):

@@ -21,6 +21,8 @@ COPY = "recovery.md#restore-a-cluster-from-a-copy"
 STOPPED = "recovery.md#restore-from-a-stopped-member"
 FORCE = "recovery.md#force-a-new-cluster-without-auto"
 FORCE_AUTO = "recovery.md#force-a-new-cluster-with-auto"
+ADD = "recovery.md#add-members-without-auto"
+ADD_AUTO = "recovery.md#add-members-with-auto"
 SALVAGE = "recovery.md#salvage-a-quarantined-state-or-a-stopped-member"
 RESOLVE = "recovery.md#resolve-a-history-conflict"
 PREFLIGHT = "from-etcd.md#check-the-cluster"
@@ -31,6 +33,7 @@ KUBEADM = "from-etcd.md#swap-members-under-kubeadm"
 INITIAL_CLUSTER = "--initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380"
 ONE_MEMBER = {INITIAL_CLUSTER: "--initial-cluster $NAME=http://$IP:2380"}
 BUMP = {"--data-dir": "--bump-revision 1000000000 --mark-compacted --data-dir"}
+SALVAGED = {"/backup/snapshot.db": "/backup/salvaged.db", "restored-1": "restored-2"}
 MIGRATING = {"cetera status --wait 1m": "cetera migrate status --wait"}
 AS_ETCD = {**MIGRATING, CETERA.data_dir: ETCD.data_dir, " cetera": " etcd"}
 
@@ -97,17 +100,27 @@ def admit(steps: Procedure, host: Host, unit: Unit = CETERA) -> None:
     """Adds a learner, starts it with the printed settings, and promotes it."""
     steps.run("member add", host)
     host.read_output("ID", r"Member +(\w+) added")
-    if not host.is_auto:
-        host.remove_settings(unit, "ETCD_DISCOVERY_")
-        host.add_settings(unit, **assignments(host.output))
+    host.remove_settings(unit, "ETCD_DISCOVERY_")
+    host.add_settings(unit, **assignments(host.output))
+    steps.run("member promote", host)
+
+
+def admit_with_auto(cluster: Cluster, host: Host) -> None:
+    """Admits a running, empty member to a cluster that has authentication but no peer certificates."""
+    steps = cluster.follow(ADD_AUTO)
+    start = len(host.logged())
+    steps.run("member add", host)
+    host.await_log("ready to serve client requests", start)
+    host.execute("etcdctl member list")
+    host.read_output("ID", rf"(\w+), started, {host.name},")
     steps.run("member promote", host)
 
 
 def grow(cluster: Cluster, *hosts: Host) -> None:
     """Adds the hosts to a cluster of one member, without `auto`."""
     for host in hosts:
-        admit(cluster.follow(FORCE), host)
-    cluster.check_data(cluster.follow(FORCE), hosts[-1])
+        admit(cluster.follow(ADD), host)
+    cluster.check_data(cluster.follow(ADD), hosts[-1])
 
 
 def start_learner(cluster: Cluster, host: Host) -> Procedure:
@@ -243,15 +256,9 @@ def force_with_auto_and_undo(cluster: Cluster) -> None:
 
     eventually(find_forced)
     others = [host for host in cluster.members if host is not find_forced()]
-    cluster.follow(FORCE_AUTO).run("mv ", *others)
+    cluster.follow(ADD_AUTO).run("mv ", *others)
     for host in others:
-        steps = cluster.follow(FORCE_AUTO)
-        start = len(host.logged())
-        steps.run("member add", host)
-        host.await_log("ready to serve client requests", start)
-        host.execute("etcdctl member list")
-        host.read_output("ID", rf"(\w+), started, {host.name},")
-        steps.run("member promote", host)
+        admit_with_auto(cluster, host)
     cluster.check_data(steps, m1)
     # The members log a conflict only if they exchange a message before the dropped one stops.
     cluster.ignore_logged(CONFLICT, *cluster.members)
@@ -297,9 +304,7 @@ def conflict_keep_minority(cluster: Cluster) -> None:
     steps.run("snapshot status", *cluster.members)
     cluster.accept_logged(CONFLICT, *cluster.members)
     steps.run("snapshot salvage", m3)
-    steps.run("snapshot restore", *cluster.members)
-    steps.run("systemctl start", *cluster.members)
-    cluster.check_data(steps, m1)
+    restore_all(cluster, edits=SALVAGED)
 
 
 # Taking and restoring backups.
@@ -434,10 +439,11 @@ def cold_copy_with_auto(cluster: Cluster) -> None:
     m1, m2, m3 = cluster.members
     use_auto(cluster)
     start_on_copy(cluster)
-    admit(cluster.follow(COPY), m2)
+    cluster.follow(ADD_AUTO).run("--no-block", m2)
+    admit_with_auto(cluster, m2)
     # Without authentication, a member joins by itself.
     Client(m1, "root").call("auth/disable")
-    steps = cluster.follow(COPY)
+    steps = cluster.follow(ADD_AUTO)
     steps.run("--no-block", m3)
     cluster.await_health(m3)
     cluster.check_data(steps, m3)
@@ -449,9 +455,7 @@ def cold_copy_with_wal_dir(cluster: Cluster) -> None:
     for member in cluster.members:
         member.wal_dir = "/wal/cetera"
     start_on_copy(cluster)
-    for member in cluster.members[1:]:
-        admit(cluster.follow(COPY), member)
-    cluster.check_data(cluster.follow(COPY), cluster.members[0])
+    grow(cluster, *cluster.members[1:])
     m3 = cluster.members[2]
     cluster.follow("cluster.md#move-a-data-directory-or-a-wal").run("mv ", m3)
     m3.wal_dir = "/wal/moved"
