@@ -19,7 +19,7 @@ use cetera_storage::compression::Part;
 use cetera_storage::datadir;
 use cetera_storage::vfs::Vfs;
 
-use self::trend::Trend;
+use self::trend::{Outlook, Trend};
 
 /// From this usage on, the quota gets a warning even if the store is not growing.
 const FULL_PERCENT: u64 = 80;
@@ -186,6 +186,7 @@ impl Forecaster {
         let (all, live) = (time_left(&self.store).filter(|left| *left < self.history_horizon), time_left(&self.live));
         // Compaction is the remedy only if it would put off the outage by much.
         let is_history = match (all, live) {
+            _ if 20 * history < bytes && self.store.growth(RECENT) <= 2 * self.live.growth(RECENT).max(0) => false,
             (Some(all), Some(live)) => live > 2 * all,
             (Some(_), None) => 2 * self.live.growth(RECENT) <= self.store.growth(RECENT),
             (None, _) => live.is_none() && !yields && 2 * history > bytes,
@@ -222,6 +223,12 @@ impl Forecaster {
         let spaces = self.dirs.each_ref().map(|dir| i64::try_from(self.vfs.free_bytes(dir).ok()?).ok());
         let allocated = self.allocation.latest().filter(|_| !is_growing).unwrap_or_else(|| self.count_allocated());
         self.allocation.record(now, allocated);
+        let stored_growth = |period| (self.store.growth(period) as f64 / self.ratio) as i64;
+        // A file that was created just before the period may have been filled during it.
+        let ahead =
+            |period| self.allocation.growth(period).max(self.allocation.growth(period + RECENT)).clamp(0, reserve);
+        // A log that grew without the store is cycling through its files, and will not go on growing.
+        let is_lasting = |it: &Outlook| 2 * ahead(it.period) < it.growth || 8 * stored_growth(it.period) >= it.growth;
         let disks = spaces.into_iter().zip(&mut self.disks).filter_map(|(free, trend)| {
             let free = free?;
             let holds_log = spaces[0].is_some_and(|of_log| (of_log - free).abs() <= reserve);
@@ -229,21 +236,18 @@ impl Forecaster {
             trend.record(now, -free.saturating_add_unsigned(if holds_log { retained } else { 0 }));
             let is_tight = |bytes| u64::try_from(free - reserve).is_ok_and(|it| self.budget.is_nearly_full(it, bytes));
             let is_nearly_full = is_tight(self.store.latest().map_or(0, i64::unsigned_abs));
-            let average = (is_growing && is_tight(u64::MAX)).then(|| trend.average(-reserve)).flatten();
+            let average =
+                (is_growing && is_tight(u64::MAX)).then(|| trend.average(-reserve)).flatten().filter(is_lasting);
             let outlook = trend.forecast(-reserve, false).into_iter().chain(average).min_by_key(|it| it.time_left);
             (outlook.is_some() || is_nearly_full).then_some(outlook)
         });
         let outlook = disks.min_by_key(|outlook| outlook.as_ref().map_or(Duration::MAX, |it| it.time_left))?;
-        let stored_growth = |period| (self.store.growth(period) as f64 / self.ratio) as i64;
-        // A file that was created just before the period may have been filled during it.
-        let ahead =
-            |period| self.allocation.growth(period).max(self.allocation.growth(period + RECENT)).clamp(0, reserve);
         Some(Warning {
             topic: Topic::Disk.into(),
             seconds_left: outlook.as_ref().map(|it| it.time_left.as_secs() as i64),
             // The write-ahead log has a second copy of recent writes, and files are allocated ahead of them.
             is_store: outlook.is_some_and(|it| {
-                4 * stored_growth(it.period) + if is_growing { ahead(it.period) } else { 0 } >= it.growth
+                4 * stored_growth(it.period) + if is_growing { 2 * ahead(it.period) } else { 0 } >= it.growth
             }),
             is_history,
             ..Warning::default()

@@ -31,10 +31,11 @@ fn the_restore_warning_leaves_room_for_the_reserve() {
 #[test]
 fn the_keys_are_not_blamed_for_a_small_share_of_the_growth() {
     for (written_per_second, ratio, new_file, is_store) in [
-        (10, 1.0, "/data/other", false),
-        (10, 1.0, "/data/member/wal/segment", true),
-        (1_000, 1.0, "/data/other", true),
-        (1_000, 50.0, "/data/other", false),
+        (10, 1.0, "/data/other", Some(false)),
+        (10, 1.0, "/data/member/wal/segment", None),
+        (150, 1.0, "/data/member/wal/segment", Some(true)),
+        (1_000, 1.0, "/data/other", Some(true)),
+        (1_000, 50.0, "/data/other", Some(false)),
     ] {
         let (vfs, mut forecaster) = forecaster(180 * KB);
         forecaster.ratio = ratio;
@@ -49,7 +50,7 @@ fn the_keys_are_not_blamed_for_a_small_share_of_the_growth() {
             warning = forecaster.disk_warning(now, 0, false);
         }
         let verdict = warning.filter(|it| it.seconds_left.is_some()).map(|it| it.is_store);
-        assert_eq!(verdict, Some(is_store), "{written_per_second} bytes per second at {ratio}:1, and {new_file}");
+        assert_eq!(verdict, is_store, "{written_per_second} bytes per second at {ratio}:1, and {new_file}");
     }
 }
 
@@ -60,4 +61,17 @@ fn a_small_volume_is_nearly_full_only_if_the_store_is_large_for_it() {
         forecaster.store.record(Duration::ZERO, store * KB as i64);
         assert_eq!(forecaster.disk_warning(Duration::ZERO, 0, false).is_some(), warns, "{free} free, {store} stored");
     }
+}
+
+#[test]
+fn compaction_is_not_advised_for_a_store_without_history() {
+    let (_, mut forecaster) = forecaster(KB);
+    for second in 0..=60 {
+        let (now, bytes) = (Duration::from_secs(second), 1_000 * second.min(55) as i64);
+        forecaster.store.record(now, bytes);
+        // An earlier peak makes the growth of the live keys look cyclic.
+        forecaster.live.record(now, if second == 0 { 90_000 } else { bytes });
+    }
+    let warning = forecaster.quota_warning(100 * KB, 55 * KB, 0).expect("a warning");
+    assert!(warning.seconds_left.is_some() && !warning.is_history, "{warning:?}");
 }
