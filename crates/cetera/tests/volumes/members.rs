@@ -1,8 +1,10 @@
 //! Tests admission, reclamation and catching up on volumes that are full or unequal.
 
+use cetera_proto::etcdserverpb::RangeRequest;
 use cetera_testbed::Cluster;
+use cetera_testbed::cluster::ELECTION;
 use cetera_testbed::volume::{Volume, with_own_mounts};
-use cetera_testbed::wait::eventually;
+use cetera_testbed::wait::{eventually, retry};
 
 use super::{
     AUTO, UNIT, await_finding, await_writes, compact, count, deletion, fill, noise, prepare, put, start,
@@ -54,6 +56,17 @@ fn a_member_without_room_falls_behind_and_does_not_stop_writes() {
         let (client, value) = (cluster[0].client(), noise(1, UNIT));
         (0..300).for_each(|number| when_it_fits(|| put(&client, &format!("key/{number}"), &value)));
         await_finding(&cluster[0], "disk_behind");
+        // It refuses requests at once, so that clients move on to the others.
+        let read = RangeRequest { key: "keep".into(), ..Default::default() };
+        eventually("a refused read", || match cluster[2].client().call::<()>("KV/Range", &read) {
+            Err(status) if status.message == "etcdserver: unhealthy cluster" => Ok(()),
+            outcome => Err(outcome),
+        });
+        let (runtime, all) = (tokio::runtime::Runtime::new().unwrap(), cluster.full_client());
+        runtime.block_on(async { all.get("keep").await }).expect("a read from another member");
+        for _ in 0..12 {
+            retry(ELECTION, || runtime.block_on(async { all.put("any", "value").await }).map_err(|it| it.to_string()));
+        }
         volumes[2].resize_to_leave(1_200 * UNIT);
         await_writes(&cluster[2]);
         assert_eq!(count(&cluster[2].client(), "key/"), 300);

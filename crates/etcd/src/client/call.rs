@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use ::bytes::Bytes;
 use cetera_proto::cause::Cause;
-use cetera_proto::services::MethodId;
+use cetera_proto::services::{MethodId, ServiceId};
 use http::{HeaderMap, HeaderValue};
 use prost::Message;
 use tracing::{Instrument, debug, debug_span};
@@ -26,6 +26,8 @@ use crate::{Code, Status};
 
 /// The server enforces the deadline too, and may reset the stream up to this long before the client's timer fires.
 const TIMER_SLACK: Duration = Duration::from_millis(20);
+/// The retries per other endpoint after a refusal by an unfit member. The others may still be connecting.
+const UNFIT_ROUNDS: usize = 10;
 
 /// Whether the client may retry a request that might have reached a server.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -143,6 +145,7 @@ impl Client {
             let should_retry = status.never_processed
                 || (retry == RetryPolicy::Yes && status.is_transient())
                 || self.is_wrong_member(&status)
+                || (is_member_unfit(method, &status) && attempt as usize / UNFIT_ROUNDS + 1 < self.core.balancer.len())
                 // A client that its certificate identifies has no token to refresh.
                 || (token.value.is_none() && status.reason() == Cause::AuthOldRevision)
                 || (status.needs_new_token() && self.refresh_token(&token, &mut choice).await?);
@@ -265,4 +268,10 @@ impl Client {
             listener(&FailedAttempt { endpoint, method, attempt, status });
         }
     }
+}
+
+/// Returns `true` if a member refused a request without processing it, because its own disk is full or its data is
+/// damaged. For a membership change, the same error describes the whole cluster.
+fn is_member_unfit(method: MethodId, status: &Status) -> bool {
+    status.reason() == Cause::Unhealthy && method.method().service_id != ServiceId::Cluster
 }

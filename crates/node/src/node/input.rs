@@ -222,6 +222,8 @@ impl Node {
             self.reject(waiting, Rejection::Stopped, effects);
         } else if self.health.is_fenced() {
             self.reject(waiting, Rejection::Corrupt, effects);
+        } else if matches!(waiting, Waiting::Read(_)) && self.is_left_behind() {
+            self.reject(waiting, Rejection::Behind, effects);
         } else if self.is_cut_off() {
             self.reject(waiting, Rejection::NoLeader, effects);
         } else if self.reads.len() >= limits::WAITING_READS_MAX {

@@ -112,6 +112,14 @@ impl Node {
         self.disks.is_full
     }
 
+    /// Returns whether the others commit entries that this member has no room for, so that its reads would time out.
+    pub(super) fn is_left_behind(&self) -> bool {
+        self.space.own.is_behind
+            && self.leader() != 0
+            && self.now_ms >= self.leader_since_ms + self.config.election_ms
+            && self.confirmations.is_behind(self.now_ms)
+    }
+
     /// Returns why this member rejects writes that its write-ahead log has no space for.
     pub(crate) fn log_rejection(&self) -> Rejection {
         if self.space.own.is_behind { Rejection::Behind } else { Rejection::NoSpace }
@@ -182,12 +190,16 @@ impl Node {
         let budget = self.space.account.budget;
         let window = self.admission().filter(|it| it.put > 0).map(|it| it.entry.min(it.put + budget.base) / 4);
         self.space.window = window.map_or(usize::MAX, |bytes| bytes.max(budget.grace()) as usize);
+        let bytes = || self.state.store().log().disk_bytes() + budget.checkpoints / 2;
+        if self.space.account.spare() == 0 {
+            // A snapshot that is kept for reuse would hold on to the segments that reclamation has removed.
+            self.outgoing.drop_if_larger(bytes() + budget.wal_segment);
+        }
         for (&member, room) in self.space.others.iter().filter(|(_, room)| room.snapshot_lacks_bytes > 0) {
             // The store may have shrunk since the member refused it. Otherwise, the refused snapshot is kept, because
             // the member asks for the space that it needs.
-            let bytes = self.state.store().log().disk_bytes() + budget.checkpoints / 2;
-            self.outgoing.drop_if_larger(bytes.max(room.entry_bytes));
-            if bytes > room.entry_bytes {
+            self.outgoing.drop_if_larger(bytes().max(room.entry_bytes));
+            if bytes() > room.entry_bytes {
                 self.outgoing.postpone(member, self.now_ms);
             }
         }
