@@ -1,4 +1,4 @@
-//! Schedules checkpoints and revision log rewrites, and tracks the ones in progress.
+//! Schedules checkpoints and revision log rewrites, creates their jobs, and tracks the ones in progress.
 //!
 //! The cost of a checkpoint is proportional to the key index, and the cost of a replay to the write-ahead log. The
 //! amount of log between checkpoints therefore grows with the index, which keeps the two costs balanced. Large
@@ -13,9 +13,13 @@
 //! Invariants: the write-ahead log drops entries only below a durable checkpoint, and a revision log segment is
 //! unlinked only when no durable checkpoint references it.
 
-use cetera_mvcc::{Store, View};
+use cetera_bugs::{Bug, is_injected};
+use cetera_mvcc::{LogError, Store, StoreRewrite, View};
+use cetera_proto::raftpb;
+use cetera_state::State;
+use cetera_storage::wal::WalReader;
 
-use crate::job::Job;
+use crate::job::{Job, NewSnapshot};
 use crate::limits;
 use crate::space::Budget;
 
@@ -155,8 +159,9 @@ impl Checkpoints {
         (self.expected_bytes(view) * RETIRED_BYTES_PER_INDEX_BYTE).min(Budget::share(spare_bytes))
     }
 
-    pub(crate) fn log_bytes(&self) -> u64 {
-        self.log_bytes
+    /// Returns whether no checkpoint is in progress, and less than `bytes` of log has followed the last one.
+    pub(crate) fn is_within(&self, bytes: u64) -> bool {
+        self.log_bytes < bytes && !self.is_in_progress()
     }
 
     pub(crate) fn is_in_progress(&self) -> bool {
@@ -168,7 +173,7 @@ impl Checkpoints {
     /// One is due when the write-ahead log reaches its threshold, which is the minimum if the disk is nearly full.
     /// While no rewrite is running, one is also due if retired segments block further rewrites, or, after a delay, if
     /// it would free its own size in them. Without writes, nothing else would ever free them.
-    pub(crate) fn is_due(&self, store: &Store, view: &View, now_ms: u64) -> bool {
+    fn is_due(&self, store: &Store, view: &View, now_ms: u64) -> bool {
         if self.is_in_progress() || now_ms < self.pause_until_ms || store.log().usage().lacks_space {
             return false;
         }
@@ -199,6 +204,14 @@ impl Checkpoints {
         (self.log_bytes, self.bulk_bytes) = (self.due_bytes(self.expected_bytes(view) * LOG_BYTES_PER_INDEX_BYTE), 0);
     }
 
+    /// Makes the first checkpoint due if the write-ahead log has more than `max_bytes` that were retained before the
+    /// restart. Only a checkpoint releases them, and on a full disk no writes would make one due.
+    pub(crate) fn expedite_first(&mut self, view: &View, wal: &WalReader, max_bytes: u64) {
+        if self.index == 0 && !self.is_in_progress() && wal.bytes_from(1).saturating_sub(self.log_bytes) > max_bytes {
+            self.expedite(view);
+        }
+    }
+
     /// Returns the expected size of the next checkpoint.
     fn expected_bytes(&self, view: &View) -> u64 {
         (view.totals(b"\0", b"\0").keys * INDEX_BYTES_PER_KEY).max(self.last_bytes)
@@ -209,8 +222,54 @@ impl Checkpoints {
         self.staggered(bytes.clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX))
     }
 
-    pub(crate) fn begun(&mut self) {
-        self.phase = CheckpointPhase::Syncing;
+    /// Continues the checkpoint in progress, or starts one if it is due. When the state is captured, `snapshot_id`
+    /// returns an ID if the checkpoint is to become a snapshot.
+    pub(crate) fn advance(
+        &mut self,
+        state: &mut State,
+        view: &View,
+        now_ms: u64,
+        snapshot_id: impl FnOnce() -> Option<u64>,
+    ) -> Result<(), LogError> {
+        match self.phase {
+            CheckpointPhase::Synced => self.write(state, snapshot_id()),
+            _ if self.is_due(state.store(), view, now_ms) => self.begin(state, snapshot_id),
+            _ => Ok(()),
+        }
+    }
+
+    /// Starts a checkpoint, even if none is due. No other may be in progress.
+    pub(crate) fn begin(
+        &mut self,
+        state: &mut State,
+        snapshot_id: impl FnOnce() -> Option<u64>,
+    ) -> Result<(), LogError> {
+        let sync = state.store_mut().sync_ahead()?;
+        if sync.is_empty() {
+            return self.write(state, snapshot_id());
+        }
+        self.queue(CheckpointPhase::Syncing, state.applied_index(), Job::SyncLog(sync));
+        Ok(())
+    }
+
+    fn write(&mut self, state: &mut State, snapshot_id: Option<u64>) -> Result<(), LogError> {
+        let captured = Box::new(state.checkpoint()?);
+        let (index, term) = (captured.applied_index(), captured.applied_term());
+        let snapshot = snapshot_id.map(|id| NewSnapshot {
+            id,
+            metadata: raftpb::SnapshotMetadata { index, term, conf_state: Some(captured.conf_state()) },
+            // If the revision log failed, the next publish stops the member.
+            export: if state.is_migrating() { state.export().ok().map(Box::new) } else { None },
+            segments: state.store().log().files(),
+        });
+        let job = Job::Checkpoint { index, log: self.log, state: captured, snapshot };
+        self.queue(CheckpointPhase::Writing, index, job);
+        Ok(())
+    }
+
+    /// Enters `phase`, and queues its job for the state at `index`.
+    fn queue(&mut self, phase: CheckpointPhase, index: u64, job: Job) {
+        (self.phase, self.unlogged) = (phase, Some((index, job)));
         (self.log_bytes, self.bulk_bytes) = (0, 0);
     }
 
@@ -222,23 +281,9 @@ impl Checkpoints {
         counts
     }
 
-    pub(crate) fn should_write(&self) -> bool {
-        self.phase == CheckpointPhase::Synced
-    }
-
-    /// Queues the job that syncs the revision log as of `index`.
-    pub(crate) fn sync(&mut self, index: u64, job: Job) {
-        self.unlogged = Some((index, job));
-    }
-
-    /// Queues the job that writes the state at `index`.
-    pub(crate) fn write(&mut self, index: u64, job: Job) {
-        (self.phase, self.unlogged) = (CheckpointPhase::Writing, Some((index, job)));
-        (self.log_bytes, self.bulk_bytes) = (0, 0);
-    }
-
     /// Takes the queued job if the write-ahead log has its entries.
     pub(crate) fn take_logged(&mut self, durable_index: u64) -> Option<Job> {
+        let durable_index = if is_injected(Bug::CheckpointAheadOfLog) { u64::MAX } else { durable_index };
         self.unlogged.take_if(|(index, _)| *index <= durable_index).map(|(_, job)| job)
     }
 
@@ -260,16 +305,18 @@ impl Checkpoints {
         self.pause_until_ms = now_ms + limits::REWRITE_RETRY_MS;
     }
 
-    pub(crate) fn may_rewrite(&self, now_ms: u64) -> bool {
-        self.rewrite == Rewrite::Idle && now_ms >= self.pause_until_ms.max(self.rewrite_from_ms)
+    /// Returns the job for a rewrite, if one may start now and `plan` finds segments for it.
+    pub(crate) fn begin_rewrite(&mut self, now_ms: u64, plan: impl FnOnce() -> Option<StoreRewrite>) -> Option<Job> {
+        if self.rewrite != Rewrite::Idle || now_ms < self.pause_until_ms.max(self.rewrite_from_ms) {
+            return None;
+        }
+        let job = Job::Rewrite(Box::new(plan()?));
+        self.rewrite = Rewrite::Copying;
+        Some(job)
     }
 
     pub(crate) fn is_rewriting(&self) -> bool {
         self.rewrite == Rewrite::Copying
-    }
-
-    pub(crate) fn rewriting(&mut self) {
-        self.rewrite = Rewrite::Copying;
     }
 
     /// Records that the rewritten segments are durable. Returns false if the state was replaced in the meantime.
@@ -306,7 +353,7 @@ mod tests {
             checkpoints.applied(1 << 20);
             checkpoints.changed(1 << 20, changes);
         }
-        checkpoints.log_bytes() >> 20
+        checkpoints.log_bytes >> 20
     }
 
     #[test]

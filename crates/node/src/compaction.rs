@@ -6,6 +6,10 @@ use crate::event::{Rejection, Reply, Ticket};
 use crate::limits;
 use crate::replies::{Replies, reject_all};
 
+/// The number of consecutive misses after which a slice reads its records regardless. This ensures progress if they are
+/// evicted at once, or never reported as cached. It exceeds the number of loads that a seek through a segment needs.
+const SLICE_MISSES_MAX: u8 = 32;
+
 #[derive(Debug, Default)]
 pub(crate) struct Compaction {
     waiting: Vec<Ticket>,
@@ -17,12 +21,61 @@ pub(crate) struct Compaction {
     hidden_slices: u32,
     /// The last finished pass after which nothing was left to rewrite.
     rewritten: Option<i64>,
+    /// Whether slices wait for records to be loaded.
+    is_loading: bool,
+    /// How many slices in a row found their records missing from memory.
+    misses: u8,
+}
+
+/// The progress of one round of slices, even if it ended with an error.
+#[derive(Debug, Default)]
+pub(crate) struct Sliced {
+    pub(crate) should_publish: bool,
+    /// The revision of the compaction that finished.
+    pub(crate) compacted: Option<i64>,
 }
 
 impl Compaction {
+    /// Runs one slice each of compaction and of index relocation after a rewrite. After [`LogError::Cold`], load the
+    /// records and call [`Compaction::loaded`].
+    pub(crate) fn run_slices(&mut self, store: &mut Store) -> (Sliced, Result<(), LogError>) {
+        let (blocks, mut sliced) = (self.misses >= SLICE_MISSES_MAX, Sliced::default());
+        store.set_steps_block(blocks);
+        let done = self.compact_and_relocate(store, &mut sliced);
+        store.set_steps_block(false);
+        (self.is_loading, self.misses) = match done {
+            Err(LogError::Cold(_)) => (true, self.misses + 1),
+            // While loads do not help, each slice gets only one.
+            _ if blocks => (false, SLICE_MISSES_MAX - 1),
+            _ => (false, 0),
+        };
+        (sliced, done)
+    }
+
+    pub(crate) fn is_loading(&self) -> bool {
+        self.is_loading
+    }
+
+    pub(crate) fn loaded(&mut self) {
+        self.is_loading = false;
+    }
+
+    fn compact_and_relocate(&mut self, store: &mut Store, sliced: &mut Sliced) -> Result<(), LogError> {
+        let relocating = store.is_relocating();
+        if store.is_compacting() {
+            sliced.should_publish = self.compact(store)?;
+            sliced.compacted = (!store.is_compacting()).then(|| store.compacted());
+        }
+        if relocating {
+            store.rewrite_step(limits::REWRITE_SLICE_RECORDS)?;
+            sliced.should_publish = true;
+        }
+        Ok(())
+    }
+
     /// Runs one slice and returns whether to publish the state. Dropping the old view frees the compacted index
     /// entries, so publishing periodically spreads out that cost.
-    pub(crate) fn slice(&mut self, store: &mut Store) -> Result<bool, LogError> {
+    fn compact(&mut self, store: &mut Store) -> Result<bool, LogError> {
         self.hidden_slices += 1;
         let continues = store.compaction_step(limits::COMPACTION_SLICE_RECORDS)?;
         let shows = !continues || self.hidden_slices == limits::HIDDEN_SLICES;

@@ -60,7 +60,7 @@ impl Quarantine {
     pub(crate) fn job(&mut self, log: u32, retention: &Retention, covered: u64, now_ms: u64) -> Option<SaveState> {
         let applied = self.pending.filter(|_| now_ms >= self.not_before_ms)?;
         self.not_before_ms = u64::MAX;
-        let (wal, floor) = (retention.wal.clone(), retention.ordinary_floor(covered));
+        let (wal, floor) = (retention.wal().clone(), retention.ordinary_floor(covered));
         Some(SaveState { log, applied, is_resumed: self.is_resumed, wal, floor })
     }
 

@@ -131,10 +131,6 @@ pub struct Node {
     record_writer: RecordWriter,
     /// Exports that wait for the log to reach their index.
     exports: VecDeque<(u64, Ticket, Reply)>,
-    /// Whether background slices wait for records to be loaded.
-    is_slice_loading: bool,
-    /// How many slices in a row found their records missing from memory.
-    slice_misses: u8,
 
     health: Health,
     quarantine: Quarantine,
@@ -243,8 +239,6 @@ impl Node {
             lending: Lending::default(),
             record_writer: RecordWriter::new(config.tick_ms, config.records_write_bytes()),
             exports: VecDeque::new(),
-            is_slice_loading: false,
-            slice_misses: 0,
             quarantine: Quarantine::new(health.is_fenced(), &state),
             health,
             compaction: Compaction::default(),

@@ -46,7 +46,7 @@ pub struct Unarchived {
 }
 
 pub(crate) struct Retention {
-    pub(crate) wal: WalReader,
+    wal: WalReader,
     /// Maximum bytes retained for inactive members.
     silent_bytes: u64,
     /// Maximum bytes retained for members that are catching up and for snapshot receivers.
@@ -58,11 +58,19 @@ pub(crate) struct Retention {
     store_bytes: u64,
     /// Times and the last index at each, back to [`Minimums::recent_ms`] ago.
     marks: VecDeque<(u64, u64)>,
-    pub(crate) unarchived: Option<Unarchived>,
+    unarchived: Option<Unarchived>,
     /// Whether any checkpointed entries are currently retained.
-    pub(crate) holds: bool,
+    holds: bool,
     /// Their size at the last release.
-    pub(crate) held_bytes: u64,
+    held_bytes: u64,
+}
+
+/// A release of the log that must not wait for the next checkpoint.
+pub(crate) enum Release {
+    /// No member needs the retained entries.
+    Unneeded,
+    /// The log should shrink to this many bytes.
+    Shrink(u64),
 }
 
 impl Retention {
@@ -84,6 +92,60 @@ impl Retention {
             unarchived,
             holds: false,
             held_bytes: 0,
+        }
+    }
+
+    pub(crate) fn wal(&self) -> &WalReader {
+        &self.wal
+    }
+
+    /// Returns the archive's last index, or `None` if this member has no archive.
+    pub(crate) fn archived_index(&self) -> Option<u64> {
+        self.unarchived.map(|unarchived| unarchived.after)
+    }
+
+    pub(crate) fn holds(&self) -> bool {
+        self.holds
+    }
+
+    pub(crate) fn held_bytes(&self) -> u64 {
+        self.held_bytes
+    }
+
+    /// Records the archive's position, and returns the most log to retain for it.
+    pub(crate) fn archived(&mut self, unarchived: Unarchived, is_disk_full: bool) -> u64 {
+        let max_bytes = if is_disk_full { 0 } else { unarchived.max_bytes.min(self.optional_bytes()) };
+        self.unarchived = Some(Unarchived { max_bytes, ..unarchived });
+        max_bytes
+    }
+
+    /// Records a release through `floor`, when the checkpoint allows one through `covered`. Returns whether
+    /// [`Retention::held_bytes`] changed.
+    pub(crate) fn released(&mut self, floor: u64, covered: u64) -> bool {
+        self.holds = floor < covered;
+        let bytes_after = |index| self.wal.stored_bytes_from(index + 1);
+        let held_bytes = if self.holds { bytes_after(floor).saturating_sub(bytes_after(covered)) } else { 0 };
+        std::mem::replace(&mut self.held_bytes, held_bytes) != held_bytes
+    }
+
+    pub(crate) fn state_replaced(&mut self) {
+        (self.holds, self.held_bytes) = (false, 0);
+    }
+
+    /// Returns the release that is due. `floor` computes [`Retention::floor`] for the same `lowest` and `covered`.
+    pub(crate) fn due_release(
+        &self,
+        (lowest, covered): (u64, u64),
+        leads: bool,
+        segment_bytes: u64,
+        floor: impl Fn() -> u64,
+    ) -> Option<Release> {
+        if self.holds && leads && floor() == covered {
+            Some(Release::Unneeded)
+        } else if self.lacks_space() && (!self.holds || floor() > lowest) {
+            Some(Release::Shrink(self.following_bytes().max(2 * segment_bytes)))
+        } else {
+            (!leads && self.is_oversized()).then(|| Release::Shrink(self.ordinary_bytes()))
         }
     }
 
@@ -123,7 +185,7 @@ impl Retention {
     }
 
     /// Returns the most log that the disk can spare for inactive members and the archive.
-    pub(crate) fn optional_bytes(&self) -> u64 {
+    fn optional_bytes(&self) -> u64 {
         Budget::share(self.space_bytes)
     }
 
@@ -149,7 +211,7 @@ impl Retention {
     }
 
     /// Returns whether the log is larger than the free disk space warrants.
-    pub(crate) fn lacks_space(&self) -> bool {
+    fn lacks_space(&self) -> bool {
         self.wal.stored_bytes_from(1) > Budget::share_for_catching_up(self.space_bytes)
     }
 

@@ -46,7 +46,7 @@ impl Node {
             false => (self.group.durable_term(), self.group.durable_index()),
         };
         let is_outgrown = self.stop().is_some_and(|stop| stop.cause == Cause::Outgrown);
-        let archived = self.retention.unarchived.map_or(0, |unarchived| unarchived.after);
+        let archived = self.retention.archived_index().unwrap_or(0);
         let end = self.with_evidence(|evidence, own| evidence.archived(own).copied());
         let alarms: BTreeSet<i32> = self.state.alarms().iter().map(|alarm| alarm.alarm).collect();
         let mut report = Report {

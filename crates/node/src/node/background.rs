@@ -1,19 +1,12 @@
 //! Runs compaction and rewrite slices between batches, and starts and completes background jobs such as checkpoints.
 
-use cetera_bugs::{Bug, is_injected};
 use cetera_mvcc::LogError;
-use cetera_proto::raftpb;
 use cetera_storage::revision::Revision;
 
 use super::{Mode, Node, fatal, has_other_voter};
 use crate::event::{Effects, Fatal};
 use crate::job::{Job, JobDone, Loader, Work};
-use crate::limits;
 use crate::replay::annotate_applied;
-
-/// The number of consecutive misses after which a slice reads its records regardless. This ensures progress if they are
-/// evicted at once, or never reported as cached. It exceeds the number of loads that a seek through a segment needs.
-const SLICE_MISSES_MAX: u8 = 32;
 
 impl Node {
     /// Runs one slice each of compaction and of index relocation after a rewrite.
@@ -21,22 +14,14 @@ impl Node {
     /// Both stop permanently at a corrupt record. The member then gets a replacement state (see `install_snapshot`). If
     /// it is the only voter, it serves what it can read and reports the location of the corruption.
     pub(super) fn slices(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        if !self.has_slices() || self.is_slice_loading {
+        if !self.has_slices() || self.compaction.is_loading() {
             return Ok(());
         }
-        let blocks = self.slice_misses >= SLICE_MISSES_MAX;
-        self.state.store_mut().set_steps_block(blocks);
-        let done = self.slice(effects);
-        self.state.store_mut().set_steps_block(false);
-        self.slice_misses = match done {
-            Err(LogError::Cold(_)) => self.slice_misses + 1,
-            // While loads do not help, each slice gets only one.
-            _ if blocks => SLICE_MISSES_MAX - 1,
-            _ => 0,
-        };
+        let (sliced, done) = self.compaction.run_slices(self.state.store_mut());
+        self.dirty |= sliced.should_publish;
+        effects.tally.compacted = sliced.compacted.or(effects.tally.compacted);
         match done {
             Err(LogError::Cold(cold)) => {
-                self.is_slice_loading = true;
                 effects.jobs.push(Job::Load(cold, Loader::Slices));
                 Ok(())
             }
@@ -51,22 +36,6 @@ impl Node {
         }
     }
 
-    fn slice(&mut self, effects: &mut Effects) -> Result<(), LogError> {
-        let store = self.state.store_mut();
-        let relocating = store.is_relocating();
-        if store.is_compacting() {
-            self.dirty |= self.compaction.slice(store)?;
-            if !store.is_compacting() {
-                effects.tally.compacted = Some(store.compacted());
-            }
-        }
-        if relocating {
-            store.rewrite_step(limits::REWRITE_SLICE_RECORDS)?;
-            self.dirty = true;
-        }
-        Ok(())
-    }
-
     pub(super) fn has_slices(&self) -> bool {
         let store = self.state.store();
         (store.is_compacting() || store.is_relocating())
@@ -75,7 +44,7 @@ impl Node {
     }
 
     pub(super) fn background(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        effects.more = self.has_slices() && !self.is_slice_loading;
+        effects.more = self.has_slices() && !self.compaction.is_loading();
         self.compaction.settle(self.state.store().is_compacting(), !self.has_slices(), &mut effects.replies);
         if self.mode == Mode::Running && self.format.follow(&self.state, self.now_ms) {
             effects.jobs.push(Job::RaiseFormat);
@@ -90,49 +59,18 @@ impl Node {
         // A fenced member postpones checkpoints, up to a limit, so that its log keeps the entries for its replacement
         // state.
         let bytes_max = self.retention.following_bytes().min(self.retention.ordinary_bytes());
-        let is_short = self.checkpoints.log_bytes() < bytes_max && !self.checkpoints.is_in_progress();
+        let is_short = self.checkpoints.is_within(bytes_max);
         if self.mode != Mode::Running || self.health.is_broken() || (self.health.is_fenced() && is_short) {
             return Ok(());
         }
         // Slices have stopped after corruption, so the index would never be updated for a rewrite.
-        if !self.health.has_hit_corruption()
-            && self.checkpoints.may_rewrite(self.now_ms)
-            && let Some(job) = self.compaction.plan_rewrite(self.state.store_mut())
-        {
-            self.checkpoints.rewriting();
-            effects.jobs.push(Job::Rewrite(Box::new(job)));
+        if !self.health.has_hit_corruption() {
+            let plan = || self.compaction.plan_rewrite(self.state.store_mut());
+            effects.jobs.extend(self.checkpoints.begin_rewrite(self.now_ms, plan));
         }
-        if self.checkpoints.should_write() {
-            self.write_checkpoint()?;
-        }
-        if self.checkpoints.is_due(self.state.store(), &self.published.view, self.now_ms) {
-            self.begin_checkpoint()?;
-        }
-        let durable = if is_injected(Bug::CheckpointAheadOfLog) { u64::MAX } else { self.group.durable_index() };
-        effects.jobs.extend(self.checkpoints.take_logged(durable));
-        Ok(())
-    }
-
-    pub(super) fn begin_checkpoint(&mut self) -> Result<(), Fatal> {
-        self.checkpoints.begun();
-        let sync = self.state.store_mut().sync_ahead().map_err(fatal)?;
-        if sync.is_empty() {
-            return self.write_checkpoint();
-        }
-        self.checkpoints.sync(self.state.applied_index(), Job::SyncLog(sync));
-        Ok(())
-    }
-
-    fn write_checkpoint(&mut self) -> Result<(), Fatal> {
-        let state = self.state.checkpoint().map_err(fatal)?;
-        let metadata = raftpb::SnapshotMetadata {
-            index: state.applied_index(),
-            term: state.applied_term(),
-            conf_state: Some(state.conf_state()),
-        };
-        let snapshot = self.new_snapshot(metadata);
-        let (index, log) = (state.applied_index(), self.checkpoints.log());
-        self.checkpoints.write(index, Job::Checkpoint { index, log, state: Box::new(state), snapshot });
+        let snapshot_id = || self.outgoing.next_id();
+        self.checkpoints.advance(&mut self.state, &self.published.view, self.now_ms, snapshot_id).map_err(fatal)?;
+        effects.jobs.extend(self.checkpoints.take_logged(self.group.durable_index()));
         Ok(())
     }
 
@@ -147,7 +85,7 @@ impl Node {
                 return error.filter(|_| log == self.checkpoints.log()).map_or(Ok(()), |error| Err(Fatal(error)));
             }
             JobDone::Loaded(Loader::Apply) => self.apply_queue.loaded(),
-            JobDone::Loaded(Loader::Slices) => self.is_slice_loading = false,
+            JobDone::Loaded(Loader::Slices) => self.compaction.loaded(),
             JobDone::LogSynced => {
                 if !self.checkpoints.log_synced() {
                     self.outgoing.on_created(None, self.now_ms);

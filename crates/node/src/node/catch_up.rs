@@ -5,10 +5,10 @@ use std::sync::Arc;
 use cetera_proto::raftpb;
 use cetera_storage::revision::Revision;
 
-use super::{Mode, Node};
+use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal, Implementation};
-use crate::job::{FetchEntries, Job, NewSnapshot};
-use crate::retention::Unarchived;
+use crate::job::{FetchEntries, Job};
+use crate::retention::{Release, Unarchived};
 use crate::snapshot::SnapshotFiles;
 
 impl Node {
@@ -18,7 +18,7 @@ impl Node {
         if self.mode == Mode::Running {
             for low in self.group.take_fetches() {
                 let high = self.group.dropped() + 1;
-                effects.jobs.push(Job::FetchEntries(FetchEntries { wal: self.retention.wal.clone(), low, high }));
+                effects.jobs.push(Job::FetchEntries(FetchEntries { wal: self.retention.wal().clone(), low, high }));
             }
         }
         let serves = self.leads() && !self.health.is_fenced() && self.mode == Mode::Running;
@@ -66,18 +66,9 @@ impl Node {
         }
         if self.outgoing.wants_another(&members, self.state.applied_index()) && !self.checkpoints.is_in_progress() {
             self.outgoing.make();
-            self.begin_checkpoint()?;
+            self.checkpoints.begin(&mut self.state, || self.outgoing.next_id()).map_err(fatal)?;
         }
         Ok(())
-    }
-
-    /// Opens the revision log segments that the checkpoint's manifest will list, if the checkpoint is to become a
-    /// snapshot.
-    pub(super) fn new_snapshot(&mut self, metadata: raftpb::SnapshotMetadata) -> Option<NewSnapshot> {
-        let id = self.outgoing.next_id()?;
-        // If the revision log failed, the next publish stops the member.
-        let export = if self.state.is_migrating() { self.state.export().ok().map(Box::new) } else { None };
-        Some(NewSnapshot { id, metadata, segments: self.state.store().log().files(), export })
     }
 
     pub(super) fn send_snapshot(&mut self, message: raftpb::Message, effects: &mut Effects) {
@@ -126,11 +117,7 @@ impl Node {
                 self.as_leader.attendance.outpace(member);
             }
         }
-        self.retention.holds = floor < self.covered();
-        let bytes_after = |index| self.retention.wal.stored_bytes_from(index + 1);
-        let held_bytes = bytes_after(floor).saturating_sub(bytes_after(self.covered()));
-        let held_bytes = if self.retention.holds { held_bytes } else { 0 };
-        self.dirty |= std::mem::replace(&mut self.retention.held_bytes, held_bytes) != held_bytes;
+        self.dirty |= self.retention.released(floor, self.covered());
         self.group.released(floor);
         effects.release_wal = Some(floor);
     }
@@ -139,14 +126,12 @@ impl Node {
     /// checkpoint may be far off.
     pub(super) fn release_held(&mut self, effects: &mut Effects) {
         self.retention.mark(self.now_ms, self.group.last_index());
-        if self.retention.holds && self.leads() && self.log_floor() == self.covered() {
-            self.release_log(effects);
-        } else if self.retention.lacks_space()
-            && (!self.retention.holds || self.log_floor() >= self.group.first_index())
-        {
-            self.shed_log(self.retention.following_bytes().max(2 * self.space.account.budget.wal_segment), effects);
-        } else if !self.leads() && self.retention.is_oversized() {
-            self.shed_log(self.retention.ordinary_bytes(), effects);
+        let (span, segment_bytes) =
+            ((self.group.first_index() - 1, self.covered()), self.space.account.budget.wal_segment);
+        match self.retention.due_release(span, self.leads(), segment_bytes, || self.log_floor()) {
+            Some(Release::Unneeded) => self.release_log(effects),
+            Some(Release::Shrink(max_bytes)) => self.shed_log(max_bytes, effects),
+            None => {}
         }
     }
 
@@ -159,8 +144,7 @@ impl Node {
     /// Releases the retained entries that were archived or no longer fit. Followers do too, because they retain
     /// entries in case they become the leader.
     pub(super) fn archived(&mut self, unarchived: Unarchived, effects: &mut Effects) {
-        let max_bytes = if self.is_full() { 0 } else { unarchived.max_bytes.min(self.retention.optional_bytes()) };
-        self.retention.unarchived = Some(Unarchived { max_bytes, ..unarchived });
+        let max_bytes = self.retention.archived(unarchived, self.is_full());
         self.shed_log(max_bytes, effects);
     }
 
@@ -171,15 +155,10 @@ impl Node {
         if self.mode != Mode::Running || self.health.is_fenced() || self.quarantine.is_pending() {
             return;
         }
-        if self.retention.holds {
+        if self.retention.holds() {
             self.release_log(effects);
-        } else if self.checkpoints.index() == 0
-            && !self.checkpoints.is_in_progress()
-            && self.retention.wal.bytes_from(1).saturating_sub(self.checkpoints.log_bytes()) > max_bytes
-        {
-            // Entries retained before a restart are released only after a checkpoint. On a full disk, no writes would
-            // make one due.
-            self.checkpoints.expedite(&self.published.view);
+        } else {
+            self.checkpoints.expedite_first(&self.published.view, self.retention.wal(), max_bytes);
         }
     }
 

@@ -54,7 +54,8 @@ impl Node {
 
     /// See [`crate::Published::confirmed_index`].
     pub(super) fn confirmed_index(&self) -> Option<u64> {
-        (self.retention.unarchived.is_some() && !self.group.is_sole_voter()).then(|| self.health.confirmed_index())
+        (self.retention.archived_index().is_some() && !self.group.is_sole_voter())
+            .then(|| self.health.confirmed_index())
     }
 
     fn report_state(&mut self, effects: &mut Effects) {

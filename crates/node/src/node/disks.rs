@@ -62,7 +62,7 @@ impl Node {
             effects.replies.push((ticket, reply));
         }
         let is_outdated = self.published.logged_index < durable.min(self.published.applied_index);
-        self.dirty |= is_outdated && self.retention.unarchived.is_some();
+        self.dirty |= is_outdated && self.retention.archived_index().is_some();
     }
 
     /// Measures this member's disk and acts on the result. Called on every tick.

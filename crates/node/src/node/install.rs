@@ -99,8 +99,8 @@ impl Node {
             return Ok(());
         };
         // The write-ahead log must continue from the replacement, also after a restart.
-        let follows =
-            self.retention.wal.range().0 <= replacement.index() + 1 && self.checkpoints.index() <= replacement.index();
+        let follows = self.retention.wal().range().0 <= replacement.index() + 1
+            && self.checkpoints.index() <= replacement.index();
         if self.mode != Mode::Running
             || !self.health.is_fenced()
             || replacement.log() <= self.checkpoints.log()
@@ -117,7 +117,7 @@ impl Node {
         replacement.set_compression(self.format.compression.clone());
         let through = self.group.dropped();
         if next <= through {
-            effects.jobs.push(Job::CatchUp(CatchUp { replacement, wal: self.retention.wal.clone(), through }));
+            effects.jobs.push(Job::CatchUp(CatchUp { replacement, wal: self.retention.wal().clone(), through }));
             return Ok(());
         }
         for index in next..=applied {
@@ -137,7 +137,7 @@ impl Node {
         }
         self.replace_state(state, (index, log), effects)?;
         // The new state may have restored data that the log does not describe.
-        self.group.withhold((first_offered(self.peers.history(), &self.retention.wal) - 1).min(index));
+        self.group.withhold((first_offered(self.peers.history(), self.retention.wal()) - 1).min(index));
         // A checkpoint releases the write-ahead log entries that were retained for the repair.
         self.checkpoints.expedite(&self.published.view);
         Ok(())
@@ -168,7 +168,7 @@ impl Node {
         }
         self.compaction.state_replaced();
         self.outgoing.drop_current();
-        (self.retention.holds, self.retention.held_bytes) = (false, 0);
+        self.retention.state_replaced();
         self.demote_lessor(effects);
         self.events.clear();
         // This member did not see the logins and revocations in the skipped entries, so it revokes all simple tokens.

@@ -51,7 +51,7 @@ impl Node {
             awaits_space: self.disks.awaits_space,
             directory_loss: self.disks.loss,
             disk_stalled: self.disks.is_stalled,
-            retained_log_bytes: if self.health.is_fenced() { 0 } else { self.retention.held_bytes },
+            retained_log_bytes: if self.health.is_fenced() { 0 } else { self.retention.held_bytes() },
             facts,
             ..published
         });

@@ -149,7 +149,7 @@ impl Node {
             let (bytes, seed) = (self.space.account.budget.ballast(), self.config.nonce ^ self.now_ms);
             effects.jobs.push(Job::HoldSpace { bytes, seed });
         }
-        let log_bytes = self.retention.wal.stored_bytes_from(1);
+        let log_bytes = self.retention.wal().stored_bytes_from(1);
         if self.space.account.take_rescue_due(log_bytes, || self.state.store().log().garbage_bytes()) {
             effects.jobs.push(Job::ReleaseSpace { kept_bytes: self.space.account.budget.ballast() / 2 });
         }
