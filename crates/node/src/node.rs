@@ -150,8 +150,7 @@ pub struct Node {
     events: Vec<EventRec>,
     /// Whether another member's state was installed in this step.
     state_replaced: bool,
-    /// See [`Published::repairs`] and [`Published::divergences`].
-    repairs: u64,
+    /// See [`Published::divergences`].
     divergences: u64,
 }
 
@@ -259,7 +258,6 @@ impl Node {
             dirty: false,
             events: Vec::new(),
             state_replaced: false,
-            repairs: 0,
             divergences: 0,
             config,
             group,

@@ -48,7 +48,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use import::SnapshotImport;
-pub(crate) use incoming::IncomingSnapshots;
+pub(crate) use incoming::{IncomingSnapshots, Repair, RepairTarget};
 pub(crate) use outgoing::OutgoingSnapshots;
 pub use prepare::{PreparedSnapshot, ReceivedSnapshot};
 pub use receive::SnapshotReceiver;

@@ -116,7 +116,7 @@ impl Node {
                 }
                 self.group.fetched(low, entries);
             }
-            JobDone::CaughtUp(replacement) => self.incoming.replacement = Some(replacement),
+            JobDone::CaughtUp(replacement) => self.incoming.caught_up(replacement),
             JobDone::Scrubbed(more) => {
                 effects.jobs.extend(more.map(|(log, next)| Job::Scrub(log, next)));
             }

@@ -1,7 +1,5 @@
 //! Serves lagging members with entries read from disk or with snapshots, and releases the log that they no longer need.
 
-use std::sync::Arc;
-
 use cetera_proto::raftpb;
 use cetera_storage::revision::Revision;
 
@@ -9,7 +7,6 @@ use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal, Implementation};
 use crate::job::{FetchEntries, Job};
 use crate::retention::{Release, Unarchived};
-use crate::snapshot::SnapshotFiles;
 
 impl Node {
     /// Starts disk reads and offers snapshots for lagging members. Returns whether the group was offered a snapshot.
@@ -21,34 +18,19 @@ impl Node {
                 effects.jobs.push(Job::FetchEntries(FetchEntries { wal: self.retention.wal().clone(), low, high }));
             }
         }
-        let serves = self.leads() && !self.health.is_fenced() && self.mode == Mode::Running;
-        if serves {
-            self.outgoing.want(wanted);
-            self.review_transfers();
-            if self.outgoing.should_scrub(self.now_ms) {
-                effects.jobs.push(Job::Scrub(self.state.store().log().reader(), Revision::default()));
-            }
-        } else {
-            self.outgoing.stop();
+        let may_send = self.leads() && !self.health.is_fenced() && self.mode == Mode::Running;
+        let served = self.outgoing.serve(wanted, may_send, &self.group, self.now_ms);
+        for (to, ok) in served.ended {
+            self.group.report_snapshot(to, ok);
         }
-        self.outgoing.expire_current(self.group.first_index(), self.now_ms);
-        if !self.outgoing.is_wanted() {
-            return false;
+        if served.should_scrub {
+            effects.jobs.push(Job::Scrub(self.state.store().log().reader(), Revision::default()));
         }
-        let offer = self.outgoing.take_offer(&self.group.conf_state(), self.now_ms);
-        let Some((metadata, members)) = offer else { return false };
+        let Some((metadata, members)) = served.offer else { return false };
         for member in members {
             self.group.offer_snapshot(member, &metadata);
         }
         true
-    }
-
-    fn review_transfers(&mut self) {
-        if self.outgoing.is_sending() {
-            for (to, ok) in self.outgoing.review(&self.group.progress(), self.now_ms) {
-                self.group.report_snapshot(to, ok);
-            }
-        }
     }
 
     /// Sends the current snapshot to fenced members, and starts a new one if any member needs a newer snapshot.
@@ -56,48 +38,28 @@ impl Node {
         if !self.outgoing.is_wanted() {
             return Ok(());
         }
-        let members = self.group.conf_state();
-        for (to, files) in self.outgoing.take_replacements(&members, self.now_ms) {
-            let snapshot = Some(raftpb::Snapshot { metadata: Some(files.metadata.clone()), ..Default::default() });
-            let (from, term) = (self.config.member_id, self.group.term());
-            let mut message = raftpb::Message { from, to, term, snapshot, ..Default::default() };
-            message.set_type(raftpb::MessageType::MsgSnap);
-            self.begin_sending(files, message, true, effects);
-        }
-        if self.outgoing.wants_another(&members, self.state.applied_index()) && !self.checkpoints.is_in_progress() {
-            self.outgoing.make();
+        let stamp = |to| self.peers.stamp(to, &self.state);
+        effects.snapshots.extend(self.outgoing.start_repairs(self.config.member_id, stamp, &self.group, self.now_ms));
+        if !self.checkpoints.is_in_progress()
+            && self.outgoing.request_checkpoint(&self.group.conf_state(), self.state.applied_index())
+        {
             self.checkpoints.begin(&mut self.state, || self.outgoing.next_id()).map_err(fatal)?;
         }
         Ok(())
     }
 
     pub(super) fn send_snapshot(&mut self, message: raftpb::Message, effects: &mut Effects) {
-        let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
-        match self.outgoing.at(metadata.map_or(0, |metadata| metadata.index)) {
-            Some(files) => self.begin_sending(files, message, false, effects),
-            None => self.group.report_snapshot(message.to, false),
+        let to = message.to;
+        match self.outgoing.start(message, self.peers.stamp(to, &self.state), &self.group, self.now_ms) {
+            Some(transfer) => effects.snapshots.push(transfer),
+            None => self.group.report_snapshot(to, false),
         }
     }
 
-    fn begin_sending(
-        &mut self,
-        files: Arc<SnapshotFiles>,
-        message: raftpb::Message,
-        replaces: bool,
-        effects: &mut Effects,
-    ) {
-        let known = self.group.progress().iter().find(|it| it.member == message.to).map(|it| it.committed);
-        let history = self.peers.stamp(message.to, &self.state);
-        effects.snapshots.push(self.outgoing.send(files, message, history, replaces, known, self.now_ms));
-    }
-
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, ok: bool) {
-        if self.outgoing.sent(to, id, ok, self.now_ms) {
-            self.group.report_snapshot(to, false);
-        } else if ok && self.implementation(to) == Some(Implementation::Etcd) && self.outgoing.finish(to, id) {
-            // etcd closes its connections when it installs a snapshot, which can lose the acknowledgement, and its
-            // heartbeat responses carry no commit index. The group therefore probes it, as etcd's leader does.
-            self.group.report_snapshot(to, true);
+        let is_etcd = self.implementation(to) == Some(Implementation::Etcd);
+        if let Some(ok) = self.outgoing.sent(to, id, ok, is_etcd, self.now_ms) {
+            self.group.report_snapshot(to, ok);
         }
     }
 

@@ -29,7 +29,7 @@ use crate::health::Trust;
 use crate::history::History;
 use crate::history::bootstrap::first_offered;
 use crate::job::{CatchUp, Job};
-use crate::snapshot::{PreparedSnapshot, SnapshotError};
+use crate::snapshot::{PreparedSnapshot, Repair, RepairTarget, SnapshotError};
 
 impl Node {
     /// Returns whether the current step has replaced the state.
@@ -95,38 +95,25 @@ impl Node {
 
     /// Catches up and installs the replacement state, if this member is fenced and has received one.
     pub(super) fn take_replacement(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        let Some(mut replacement) = self.incoming.replacement.take_if(|_| !self.lending.is_lent()) else {
+        if !self.incoming.has_replacement() || self.lending.is_lent() {
             return Ok(());
+        }
+        let target = RepairTarget {
+            needs_repair: self.mode == Mode::Running && self.health.is_fenced(),
+            must_wait: self.leads() || self.quarantine.is_pending(),
+            applied_index: self.state.applied_index(),
+            checkpoint_index: self.checkpoints.index(),
+            first_wal_index: self.retention.wal().range().0,
+            log: self.checkpoints.log(),
         };
-        // The write-ahead log must continue from the replacement, also after a restart.
-        let follows = self.retention.wal().range().0 <= replacement.index() + 1
-            && self.checkpoints.index() <= replacement.index();
-        if self.mode != Mode::Running
-            || !self.health.is_fenced()
-            || replacement.log() <= self.checkpoints.log()
-            || !follows
-        {
-            return Ok(());
-        }
-        let (next, applied) = (replacement.state().applied_index() + 1, self.state.applied_index());
-        let is_unlogged = replacement.index() > self.group.durable_index();
-        if next > applied + 1 || is_unlogged || self.leads() || self.quarantine.is_pending() {
-            self.incoming.replacement = Some(replacement);
-            return Ok(());
-        }
-        replacement.set_compression(self.format.compression.clone());
-        let through = self.group.dropped();
-        if next <= through {
-            effects.jobs.push(Job::CatchUp(CatchUp { replacement, wal: self.retention.wal().clone(), through }));
-            return Ok(());
-        }
-        for index in next..=applied {
-            let entry = self.group.entry(index).expect("entries after the dropped index are in memory");
-            if replacement.apply(&entry).is_err() {
-                // The replacement is bad too. The next report tells the leader that this member is still fenced.
+        let replacement = match self.incoming.next_repair(&target, &self.group, &self.format.compression) {
+            Some(Repair::Install(replacement)) => replacement,
+            Some(Repair::CatchUp(replacement, through)) => {
+                effects.jobs.push(Job::CatchUp(CatchUp { replacement, wal: self.retention.wal().clone(), through }));
                 return Ok(());
             }
-        }
+            None => return Ok(()),
+        };
         if !self.may_repair(replacement.state().store().compacted(), self.state.store().compacted()) {
             return Ok(());
         }
@@ -160,7 +147,7 @@ impl Node {
         drop(before);
         self.state_replaced = true;
         self.space.account.store_replaced(self.state.store().log().usage());
-        self.repairs += u64::from(self.health.is_fenced());
+        self.incoming.installed(self.health.is_fenced());
         self.dirty = true;
         // Jobs in flight belong to the old state, so their results must be discarded.
         if self.checkpoints.state_replaced(index, log) {

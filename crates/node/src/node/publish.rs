@@ -44,7 +44,7 @@ impl Node {
         self.published = Arc::new(Published {
             migration: self.migration.status.clone(),
             successors: self.as_leader.successors.clone(),
-            repairs: self.repairs,
+            repairs: self.incoming.repairs(),
             divergences: self.divergences,
             confirmed_index: self.confirmed_index(),
             disputed: self.health.is_disputed(),

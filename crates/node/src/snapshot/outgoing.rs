@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cetera_proto::ceterapb::HistoryStamp;
 use cetera_proto::raftpb;
-use cetera_raft::Progress;
+use cetera_raft::{Group, Progress};
 use cetera_rng::Rng;
 
 use super::{SnapshotFiles, SnapshotSend, id_of};
@@ -39,6 +39,16 @@ pub(crate) struct OutgoingSnapshots {
     /// Snapshot IDs are derived from this seed and the counter.
     seed: u64,
     count: u64,
+}
+
+/// The actions that result from [`OutgoingSnapshots::serve`].
+#[derive(Default)]
+pub(crate) struct Served {
+    /// The transfers to report to the group, as (member, success).
+    pub(crate) ended: Vec<(u64, bool)>,
+    pub(crate) should_scrub: bool,
+    /// A snapshot to offer to the group for these members.
+    pub(crate) offer: Option<(raftpb::SnapshotMetadata, BTreeSet<u64>)>,
 }
 
 struct Replacing {
@@ -86,8 +96,24 @@ impl OutgoingSnapshots {
         }
     }
 
-    pub(crate) fn want(&mut self, members: Vec<u64>) {
-        self.wanted.extend(members);
+    /// Reviews the transfers, and adds the members for which the group has just `requested` a snapshot. Unless this
+    /// member `may_send` its state, all transfers and requests end.
+    pub(crate) fn serve(&mut self, requested: Vec<u64>, may_send: bool, group: &Group, now_ms: u64) -> Served {
+        let mut served = Served::default();
+        if may_send {
+            self.wanted.extend(requested);
+            if !self.sending.is_empty() {
+                served.ended = self.review(&group.progress(), now_ms);
+            }
+            served.should_scrub = self.should_scrub(now_ms);
+        } else {
+            self.stop();
+        }
+        self.expire_current(group.first_index(), now_ms);
+        if self.is_wanted() {
+            served.offer = self.take_offer(&group.conf_state(), now_ms);
+        }
+        served
     }
 
     /// Updates the set of fenced members, of which `needs_repair` have just reported. Newly fenced members need a
@@ -107,7 +133,7 @@ impl OutgoingSnapshots {
     }
 
     /// Cancels all transfers and requests, because this member is not the leader or cannot be trusted.
-    pub(crate) fn stop(&mut self) {
+    fn stop(&mut self) {
         self.sending.clear();
         self.failed.clear();
         self.wanted.clear();
@@ -117,7 +143,7 @@ impl OutgoingSnapshots {
     /// Returns the current snapshot's metadata and the members to offer it to, or `None` if there is no snapshot.
     /// Requests for members not in `members` are dropped. Members added after the snapshot was created wait for the
     /// next one.
-    pub(crate) fn take_offer(
+    fn take_offer(
         &mut self,
         members: &raftpb::ConfState,
         now_ms: u64,
@@ -136,11 +162,7 @@ impl OutgoingSnapshots {
 
     /// Returns the fenced members that can be sent the current snapshot now. Each counts as served until it reports
     /// again.
-    pub(crate) fn take_replacements(
-        &mut self,
-        members: &raftpb::ConfState,
-        now_ms: u64,
-    ) -> Vec<(u64, Arc<SnapshotFiles>)> {
+    fn take_replacements(&mut self, members: &raftpb::ConfState, now_ms: u64) -> Vec<(u64, Arc<SnapshotFiles>)> {
         let mut served = Vec::new();
         let Some((files, used_ms)) = &mut self.current else { return served };
         for (&to, it) in &mut self.replacing {
@@ -154,18 +176,16 @@ impl OutgoingSnapshots {
         served
     }
 
-    /// Returns whether some member is still waiting for a snapshot and could use a new one at index `applied`.
-    pub(crate) fn wants_another(&self, members: &raftpb::ConfState, applied: u64) -> bool {
+    /// Returns whether to start a checkpoint, because a waiting member could use a new snapshot at index `applied`. The
+    /// next checkpoint then becomes one.
+    pub(crate) fn request_checkpoint(&mut self, members: &raftpb::ConfState, applied: u64) -> bool {
         let waits = |(to, it): (&u64, &Replacing)| {
             let may_be_sent = !self.sending.contains_key(to) && !self.pause_until_ms.contains_key(to);
             it.wants_repair && has(members, *to) && may_be_sent && it.floor <= applied
         };
-        !self.wanted.is_empty() || self.replacing.iter().any(waits)
-    }
-
-    /// Requests that the next checkpoint become a snapshot.
-    pub(crate) fn make(&mut self) {
-        self.is_creating = true;
+        let is_needed = !self.wanted.is_empty() || self.replacing.iter().any(waits);
+        self.is_creating |= is_needed;
+        is_needed
     }
 
     /// Returns the ID for the snapshot of the next checkpoint, if one was requested.
@@ -190,11 +210,6 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// Returns the current snapshot if it is at `index`.
-    pub(crate) fn at(&self, index: u64) -> Option<Arc<SnapshotFiles>> {
-        self.current.as_ref().filter(|(files, _)| files.metadata.index == index).map(|(files, _)| files.clone())
-    }
-
     /// Drops the current snapshot, because this member's state was replaced.
     pub(crate) fn drop_current(&mut self) {
         self.current = None;
@@ -209,7 +224,7 @@ impl OutgoingSnapshots {
 
     /// Drops the current snapshot if it has been unused for a while, or if the log, which starts at `first_index`, no
     /// longer continues from it.
-    pub(crate) fn expire_current(&mut self, first_index: u64, now_ms: u64) {
+    fn expire_current(&mut self, first_index: u64, now_ms: u64) {
         let Some((files, used_ms)) = &mut self.current else { return };
         if !self.sending.is_empty() {
             *used_ms = now_ms;
@@ -233,14 +248,45 @@ impl OutgoingSnapshots {
 }
 
 impl OutgoingSnapshots {
-    /// Starts a transfer. `known` is the commit index that the receiver last reported, if any.
-    pub(crate) fn send(
+    /// Starts the transfer that the group's `message` announces, unless that snapshot has been dropped.
+    pub(crate) fn start(
+        &mut self,
+        message: raftpb::Message,
+        history: HistoryStamp,
+        group: &Group,
+        now_ms: u64,
+    ) -> Option<SnapshotSend> {
+        let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
+        let index = metadata.map_or(0, |metadata| metadata.index);
+        let (files, _) = self.current.clone().filter(|(files, _)| files.metadata.index == index)?;
+        Some(self.send(files, message, history, false, group, now_ms))
+    }
+
+    /// Starts the transfers from this member to the fenced members that can use the current snapshot.
+    pub(crate) fn start_repairs(
+        &mut self,
+        from: u64,
+        history_for: impl Fn(u64) -> HistoryStamp,
+        group: &Group,
+        now_ms: u64,
+    ) -> Vec<SnapshotSend> {
+        let mut started = Vec::new();
+        for (to, files) in self.take_replacements(&group.conf_state(), now_ms) {
+            let snapshot = Some(raftpb::Snapshot { metadata: Some(files.metadata.clone()), ..Default::default() });
+            let mut message = raftpb::Message { from, to, term: group.term(), snapshot, ..Default::default() };
+            message.set_type(raftpb::MessageType::MsgSnap);
+            started.push(self.send(files, message, history_for(to), true, group, now_ms));
+        }
+        started
+    }
+
+    fn send(
         &mut self,
         files: Arc<SnapshotFiles>,
         message: raftpb::Message,
         history: HistoryStamp,
         replaces: bool,
-        known: Option<u64>,
+        group: &Group,
         now_ms: u64,
     ) -> SnapshotSend {
         let cancelled = Arc::new(AtomicBool::new(false));
@@ -248,7 +294,7 @@ impl OutgoingSnapshots {
         let sending = Sending {
             id: id_of(&files, replaces),
             index,
-            claimed: known.is_some_and(|known| known >= index),
+            claimed: group.progress().iter().any(|it| it.member == message.to && it.committed >= index),
             replaces,
             begun_ms: now_ms,
             until_ms: now_ms + limits::SNAPSHOT_SEND_MS_MAX,
@@ -259,34 +305,26 @@ impl OutgoingSnapshots {
         SnapshotSend { files, message, resync: replaces, history, cancelled }
     }
 
-    pub(crate) fn is_sending(&self) -> bool {
-        !self.sending.is_empty()
-    }
-
-    /// Records the end of a transfer. Returns whether it failed and must be reported to the group.
-    pub(crate) fn sent(&mut self, to: u64, id: u64, ok: bool, now_ms: u64) -> bool {
-        let Some(sending) = self.sending.get_mut(&to).filter(|sending| sending.id == id) else { return false };
-        if ok {
-            // The transfer is complete only when the receiver's log continues from it or the receiver is no longer
-            // fenced.
-            sending.arrived = true;
-            // A replacement state must also catch up on the entries written during the transfer.
-            let took_ms = if sending.replaces { now_ms - sending.begun_ms } else { 0 };
-            sending.until_ms = now_ms + took_ms.max(limits::SNAPSHOT_INSTALL_MS_MAX);
-        } else {
+    /// Records the end of a transfer. Returns the result to report to the group, if it is already final.
+    pub(crate) fn sent(&mut self, to: u64, id: u64, ok: bool, is_etcd: bool, now_ms: u64) -> Option<bool> {
+        let sending = self.sending.get_mut(&to).filter(|sending| sending.id == id)?;
+        if !ok {
             self.fail(to, now_ms);
+            return Some(false);
         }
-        !ok
-    }
-
-    /// Completes transfer `id` without waiting for the receiver to install it. Returns whether it was in progress.
-    pub(crate) fn finish(&mut self, to: u64, id: u64) -> bool {
-        let is_current = self.sending.get(&to).is_some_and(|sending| sending.id == id && !sending.replaces);
-        if is_current {
+        if is_etcd && !sending.replaces {
+            // etcd closes its connections when it installs a snapshot, which can lose the acknowledgement, and its
+            // heartbeat responses carry no commit index. The group therefore probes it, as etcd's leader does.
             self.sending.remove(&to);
             self.failed.remove(&to);
+            return Some(true);
         }
-        is_current
+        // The transfer is complete only when the receiver's log continues from it or the receiver is no longer fenced.
+        sending.arrived = true;
+        // A replacement state must also catch up on the entries written during the transfer.
+        let took_ms = if sending.replaces { now_ms - sending.begun_ms } else { 0 };
+        sending.until_ms = now_ms + took_ms.max(limits::SNAPSHOT_INSTALL_MS_MAX);
+        None
     }
 
     /// Fails the transfer to a member whose process has exited, losing what it had received. Returns whether there was
@@ -304,7 +342,7 @@ impl OutgoingSnapshots {
     ///
     /// The acknowledgement of an installed snapshot may be lost. Heartbeat responses then prove the installation,
     /// because the receiver could not otherwise have such a high commit index.
-    pub(crate) fn review(&mut self, progress: &[Progress], now_ms: u64) -> Vec<(u64, bool)> {
+    fn review(&mut self, progress: &[Progress], now_ms: u64) -> Vec<(u64, bool)> {
         let waiting = |to: u64| progress.iter().find(|it| it.member == to && it.in_snapshot);
         let Self { sending, failed, .. } = self;
         sending.retain(|to, it| {
@@ -331,7 +369,7 @@ impl OutgoingSnapshots {
 
     /// Returns whether to scrub the revision log now. The sender does not verify its files but receivers do, so
     /// repeated failures may indicate local corruption.
-    pub(crate) fn should_scrub(&mut self, now_ms: u64) -> bool {
+    fn should_scrub(&mut self, now_ms: u64) -> bool {
         let fails = self.failed.values().any(|times| *times >= limits::SNAPSHOT_FAILURES);
         let is_due = now_ms >= self.next_scrub_ms && fails;
         if is_due {
