@@ -16,12 +16,17 @@
 //! - The leader never removes a member that it is in contact with.
 //! - The member list alone records the progress of a replacement, so any leader can continue it.
 
-pub(crate) mod admission;
+mod action;
+mod admission;
 mod advice;
 mod applicant;
 mod compression;
-pub(crate) mod learners;
+mod learners;
+mod membership;
+mod notices;
+mod pending;
 mod protection;
+mod releases;
 mod report;
 mod review;
 mod status;
@@ -29,11 +34,14 @@ mod status;
 mod tests;
 mod warnings;
 
+pub(crate) use self::action::Action;
 pub use self::admission::{JoinReply, Outcome, Policy};
 pub use self::applicant::{Applicant, Joined, Plan, Step, check_list};
 pub use self::compression::CompressionReport;
 pub use self::learners::is_replica;
+pub(crate) use self::membership::AutoMembership;
 pub use self::protection::are_secure;
+pub(crate) use self::releases::Releases;
 pub use self::report::{BackupEnd, Exposure, Listed, Phase, Report, Silence, Survey};
 pub use self::review::{
     ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_rival, is_safe_to_be_ready, review,

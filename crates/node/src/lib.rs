@@ -5,7 +5,8 @@
 //!
 //! [`node`] is the main loop, and owns the Raft group and the replicated state. Its components each have a module:
 //! leases, proposals, log writes, the apply queue, the record writer, checkpoints, compaction, snapshots, state health,
-//! links, leader placement, failover and leadership transfer. Each owns its data and does not depend on the loop.
+//! automatic membership, links, leader placement, failover and leadership transfer. Each owns its data and does not
+//! depend on the loop.
 //!
 //! Invariant: this crate uses no async runtime, socket, RPC library or clock, and accesses files only through the
 //! storage crate's file system trait. A whole cluster can therefore run inside a test from one seed.

@@ -62,6 +62,7 @@ use self::publish::{NodeStatus, published_state};
 use self::space::Space;
 pub use self::stall::BUSY_CONTEXT;
 use crate::apply_queue::ApplyQueue;
+use crate::auto::AutoMembership;
 use crate::checkpoints::Checkpoints;
 use crate::clock::Clock;
 use crate::compaction::Compaction;
@@ -116,6 +117,7 @@ pub struct Node {
     leadership: Leadership,
     leader_since_ms: u64,
     as_leader: Leader,
+    auto: AutoMembership,
     transfers: Transfers,
     /// A pending `MsgTimeoutNow`, with which the leader transfers leadership to this member.
     pending_timeout_now: Option<raftpb::Message>,
@@ -225,6 +227,7 @@ impl Node {
             leadership: Leadership::of(&group),
             leader_since_ms: now_ms,
             as_leader: Leader::default(),
+            auto: AutoMembership::new(config.cluster_id, config.joins, config.election_ms),
             transfers: Transfers::default(),
             pending_timeout_now: None,
             failover: Failover::new(nonce ^ member_id),

@@ -5,25 +5,22 @@
 //! Each change needs a new request, for which the shell has just fetched the applicant's report from that URL.
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_proto::raftpb::{ConfChange, ConfChangeType};
-use cetera_proto::services::MethodId;
 use cetera_rng::member_id::is_automatic;
-use cetera_state::member::{Member, Membership, write_addition, write_member, write_promotion};
+use cetera_state::member::{Member, Membership};
 use cetera_state::version::LIMITS_FEATURE_LEVEL;
 
-use super::learners::{Attendance, claimed_urls, is_pending, is_replica, pending_urls};
+use super::action::{Action, MEMBERS_MAX};
+use super::learners::{Attendance, is_replica};
+use super::pending::{claimed_urls, is_pending, pending_urls};
 use super::protection::{Baseline, Port, are_secure};
 use super::report::{Exposure, Listed, Phase, Report, label, overlap};
 use crate::published::MemberProgress;
-use crate::tally::Initiative;
 
 /// The rounds without contact before a member is replaced at its own address. Two span a whole election timeout.
 const REPLACEMENT_ROUNDS: u32 = 2;
 /// The same for another address, where the applicant's presence does not show that the member is gone.
 const DISPLACEMENT_ROUNDS: u32 = 10;
-/// Bounds the growth of a cluster whose hosts get a new name at every start.
-const MEMBERS_MAX: usize = 32;
-/// The same for read replicas. The leader sends each of them the whole log.
+/// Like [`MEMBERS_MAX`], for read replicas. The leader sends each of them the whole log.
 const REPLICAS_MAX: usize = 16;
 
 /// The flags that govern joins while this member leads.
@@ -122,68 +119,23 @@ impl JoinReply {
     }
 }
 
-/// A membership change that the leader makes by itself.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Action {
-    Add(Member),
-    Update(Member),
-    Remove(u64),
-    Promote(u64),
-    /// Names a learner that an operator added. It then counts as started, so no leader hands out its ID again.
-    Claim {
-        learner: u64,
-        applicant: u64,
-        name: String,
-    },
-}
-
-impl Action {
-    /// Describes the change for the audit log.
-    pub(crate) fn initiative(&self, membership: &Membership) -> Initiative {
-        let listed = |id: u64| membership.get(id).cloned().unwrap_or(Member { id, ..Member::default() });
-        let (method, member) = match self {
-            Action::Add(member) => (MethodId::MemberAdd, member.clone()),
-            Action::Update(member) => (MethodId::MemberUpdate, member.clone()),
-            Action::Remove(id) => (MethodId::MemberRemove, listed(*id)),
-            Action::Promote(id) => (MethodId::MemberPromote, listed(*id)),
-            Action::Claim { learner, name, .. } => {
-                (MethodId::MemberUpdate, Member { name: name.clone(), ..listed(*learner) })
-            }
-        };
-        Initiative::Member { method, id: member.id, peer_urls: claimed_urls(&member), name: member.name }
-    }
-
-    /// Returns `None` for a claim, which is an ordinary request.
-    pub(crate) fn entry(&self, request_id: u64) -> Option<ConfChange> {
-        let (kind, node_id, context) = match self {
-            // The leader has already applied its limit on learners.
-            Action::Add(it) => (ConfChangeType::ConfChangeAddLearnerNode, it.id, write_addition(it, 2 * MEMBERS_MAX)),
-            Action::Update(it) => (ConfChangeType::ConfChangeUpdateNode, it.id, write_member(it)),
-            Action::Remove(id) => (ConfChangeType::ConfChangeRemoveNode, *id, Vec::new()),
-            Action::Promote(id) => (ConfChangeType::ConfChangeAddNode, *id, write_promotion(*id)),
-            Action::Claim { .. } => return None,
-        };
-        Some(ConfChange { id: request_id, r#type: kind as i32, node_id, context: context.into() })
-    }
-}
-
 /// The view of a leader that has a quorum and no change in progress.
-pub(crate) struct Admission<'a> {
-    pub(crate) cluster_id: u64,
-    pub(crate) policy: Policy,
-    pub(crate) is_auth_enabled: bool,
-    pub(crate) feature_level: u64,
-    pub(crate) membership: &'a Membership,
+pub(super) struct Admission<'a> {
+    pub(super) cluster_id: u64,
+    pub(super) policy: Policy,
+    pub(super) is_auth_enabled: bool,
+    pub(super) feature_level: u64,
+    pub(super) membership: &'a Membership,
     /// All members except the leader.
-    pub(crate) progress: &'a [MemberProgress],
-    pub(crate) attendance: &'a Attendance,
+    pub(super) progress: &'a [MemberProgress],
+    pub(super) attendance: &'a Attendance,
     /// The reports of other voters. They matter only if these protect the data better than the leader.
-    pub(crate) voters: &'a [Report],
+    pub(super) voters: &'a [Report],
 }
 
 impl Admission<'_> {
     /// Returns the next change for `applicant`, or the response if there is none to make.
-    pub(crate) fn next_action(&self, applicant: &Report) -> Result<Action, JoinReply> {
+    pub(super) fn next_action(&self, applicant: &Report) -> Result<Action, JoinReply> {
         let Report { name, peer_urls: urls, member_id, .. } = applicant;
         let as_replica = applicant.is_replica();
         let has_own_id = as_replica || is_automatic(*member_id);
@@ -218,7 +170,7 @@ impl Admission<'_> {
                 if !it.is_started() {
                     return Ok(Action::Claim { learner: it.id, applicant: *member_id, name: name.clone() });
                 }
-                if self.attendance.claims.get(&it.id) == Some(member_id) {
+                if self.attendance.claimant(it.id) == Some(*member_id) {
                     return Err(self.accept(it.id));
                 }
             }
@@ -359,5 +311,5 @@ impl Admission<'_> {
 
 pub(super) const OTHER_PROCESS: &str =
     "Another process responds at its peer URL. Check for a duplicate name, a duplicate address or a stale DNS record.";
-pub(crate) const REPLICA_UNSUPPORTED: &str = "A read replica cannot join during a migration from etcd, or while a \
+pub(super) const REPLICA_UNSUPPORTED: &str = "A read replica cannot join during a migration from etcd, or while a \
     member runs a release without read replicas. Finish the migration with `cetera migrate finalize`, or the upgrade.";

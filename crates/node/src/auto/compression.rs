@@ -2,8 +2,6 @@
 
 use cetera_storage::compression::{Compression, Part, Totals};
 
-use super::report::{Listed, Report};
-
 /// The parts in the order of [`CompressionReport::input`], with their descriptions.
 const PARTS: [(Part, &str); 3] =
     [(Part::Store, "in the store"), (Part::Wal, "in the write-ahead log"), (Part::Peers, "to other members")];
@@ -33,7 +31,7 @@ impl CompressionReport {
         Self { is_requested: compression.is_requested(), is_active: compression.is_active(), input, output, is_allowed }
     }
 
-    fn describe_ratios(&self, name: &str) -> String {
+    pub(super) fn describe_ratios(&self, name: &str) -> String {
         let totals = self.input.iter().zip(&self.output).map(|(&input, &output)| Totals { input, output });
         let ratios = totals
             .zip(PARTS)
@@ -44,26 +42,4 @@ impl CompressionReport {
             ratios => format!("{name} has compression on. Its ratios since it started are {ratios}."),
         }
     }
-}
-
-/// Returns a notice for each member that has requested compression. `members` includes the available reports.
-pub(super) fn describe(members: &[(&Listed, Option<&Report>)], is_migrating: bool) -> Vec<String> {
-    let all = members.iter().map(|(member, report)| (member.label(), report.and_then(|it| it.compression.as_ref())));
-    let is_allowed = all.clone().any(|(_, report)| report.is_some_and(|it| it.is_allowed));
-    let awaited: Vec<_> = all.clone().filter(|(_, report)| report.is_none()).map(|(name, _)| name).collect();
-    let describe = |(name, report): (String, Option<&CompressionReport>)| {
-        Some(match report.filter(|it| it.is_requested)? {
-            report if report.is_active => report.describe_ratios(&name),
-            _ if is_migrating => format!("{name} will start compression once the migration is finalized."),
-            _ if is_allowed || awaited.is_empty() => {
-                format!("{name} has not started compression yet. If that lasts, check its log.")
-            }
-            _ => format!(
-                "{name} will start compression once every member is running a release that supports it. Start, upgrade \
-                 or remove {}.",
-                awaited.join(", ")
-            ),
-        })
-    };
-    all.filter_map(describe).collect()
 }

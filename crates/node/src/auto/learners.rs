@@ -1,8 +1,6 @@
 //! Recognizes the learners that joined by themselves, and decides when the leader promotes or removes them.
 //!
-//! The member list has etcd's format, so two conventions carry the extra state. The [ID](cetera_rng::member_id) shows
-//! how a learner joined. While the member that it replaces still has its peer URLs, it is *pending*: it holds those
-//! URLs with a suffix, which makes them unique and keeps members from dialing them.
+//! The member list has etcd's format, so a learner's [ID](cetera_rng::member_id) shows how it joined.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +8,8 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_rng::member_id::{is_automatic, is_replica_id};
 use cetera_state::member::Member;
 
-use super::admission::Action;
+use super::action::Action;
+use super::pending::{claimed_urls, is_pending};
 use super::report::overlap;
 use crate::published::MemberProgress;
 
@@ -20,39 +19,24 @@ const PROMOTION_ROUNDS: u32 = 3;
 const ABANDONED_ROUNDS: u32 = 60;
 /// A member is falling behind if its lag has grown over this many election timeouts, although it received entries.
 const TREND_ROUNDS: u32 = 20;
-const PENDING: &str = "/pending-";
 
 /// Returns whether `member` is a read replica. One on which a new cluster was forced is a voter.
 pub fn is_replica(member: &Member) -> bool {
     member.is_learner && is_replica_id(member.id)
 }
 
-pub(super) fn pending_urls(id: u64, urls: &[String]) -> Vec<String> {
-    urls.iter().map(|url| format!("{url}{PENDING}{id:x}")).collect()
-}
-
-pub(super) fn is_pending(member: &Member) -> bool {
-    claimed_urls(member) != member.peer_urls
-}
-
-/// Returns the member's peer URLs without the suffix of a pending learner.
-pub(super) fn claimed_urls(member: &Member) -> Vec<String> {
-    let suffix = format!("{PENDING}{:x}", member.id);
-    member.peer_urls.iter().map(|url| url.strip_suffix(&suffix).unwrap_or(url).to_owned()).collect()
-}
-
 /// The leader's record of the other members in its term. It takes one sample, or round, per election timeout.
 #[derive(Debug, Default)]
-pub(crate) struct Attendance {
+pub(super) struct Attendance {
     term: u64,
-    pub(crate) due_ms: u64,
+    due_ms: u64,
     /// The commit index at the last round, or at the start of the term.
     committed: u64,
     members: BTreeMap<u64, Streak>,
     /// The applicant for which this leader has claimed each learner. See [`Action::Claim`].
-    pub(crate) claims: BTreeMap<u64, u64>,
+    claims: BTreeMap<u64, u64>,
     /// Injected bug: the learners that this leader added.
-    pub(crate) added: Vec<u64>,
+    added: Vec<u64>,
 }
 
 /// Consecutive rounds.
@@ -93,13 +77,34 @@ impl Pursuit {
 }
 
 impl Attendance {
-    pub(crate) fn enter(&mut self, term: u64, committed: u64) {
+    pub(super) fn enter(&mut self, term: u64, committed: u64) {
         if self.term != term {
             *self = Attendance { term, committed, ..Attendance::default() };
         }
     }
 
-    pub(crate) fn sample(&mut self, progress: &[MemberProgress], committed: u64, is_fenced: impl Fn(u64) -> bool) {
+    /// Returns whether a round is due, and if so schedules the next.
+    pub(super) fn take_due(&mut self, now_ms: u64, interval_ms: u64) -> bool {
+        let is_due = now_ms >= self.due_ms;
+        if is_due {
+            self.due_ms = now_ms + interval_ms;
+        }
+        is_due
+    }
+
+    pub(super) fn proposed(&mut self, action: &Action) {
+        match action {
+            Action::Add(learner) if is_injected(Bug::LearnerForgotten) => self.added.push(learner.id),
+            Action::Claim { learner, applicant, .. } => _ = self.claims.insert(*learner, *applicant),
+            _ => {}
+        }
+    }
+
+    pub(super) fn claimant(&self, learner: u64) -> Option<u64> {
+        self.claims.get(&learner).copied()
+    }
+
+    pub(super) fn sample(&mut self, progress: &[MemberProgress], committed: u64, is_fenced: impl Fn(u64) -> bool) {
         let next = |it: &MemberProgress| {
             let last = self.streak(it.member);
             let count = |rounds: u32, continues: bool| if continues { rounds.saturating_add(1) } else { 0 };
@@ -119,15 +124,15 @@ impl Attendance {
         progress.is_active && !progress.in_snapshot && progress.matched >= self.committed.max(1)
     }
 
-    pub(crate) fn is_current(&self, progress: &MemberProgress) -> bool {
+    pub(super) fn is_current(&self, progress: &MemberProgress) -> bool {
         self.keeps_up(progress) || progress.is_active && self.streak(progress.member).current > 0
     }
 
-    pub(crate) fn outpace(&mut self, member: u64) {
+    pub(super) fn outpace(&mut self, member: u64) {
         self.members.entry(member).or_default().is_outpaced = true;
     }
 
-    pub(crate) fn is_outpaced(&self, member: u64) -> bool {
+    pub(super) fn is_outpaced(&self, member: u64) -> bool {
         let streak = self.streak(member);
         streak.is_outpaced || streak.pursuit.is_some_and(|it| it.is_losing)
     }
@@ -142,7 +147,7 @@ impl Attendance {
 
     /// Returns the change that is due after a round. If `keeps_urls` is set, a peer URL could not be admitted again, so
     /// the last learner that holds it stays.
-    pub(crate) fn next_action(
+    pub(super) fn next_action(
         &self,
         members: &[Member],
         keeps_urls: bool,

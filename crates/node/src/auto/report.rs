@@ -8,7 +8,7 @@ use cetera_rng::member_id::is_replica_id;
 use cetera_state::member::Member;
 
 use super::compression::CompressionReport;
-use super::learners::claimed_urls;
+use super::pending::claimed_urls;
 use super::warnings::Warning;
 use crate::conditions::{Condition, Conditions, Finding};
 use crate::history::History;

@@ -7,9 +7,9 @@ use cetera_proto::etcdserverpb::AlarmType;
 use cetera_rng::member_id::is_automatic;
 
 use super::advice::{NO_QUORUM, describe_conflict, recovery_advice};
-use super::compression;
+use super::notices;
 use super::report::{Listed, Phase, Report, Silence, Survey};
-use super::warnings::{self, Topic, Warning};
+use super::warnings::{Topic, Warning};
 use crate::conditions::{Condition, Finding, Severity};
 
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -89,7 +89,7 @@ impl Status {
         let view = led.filter(is_usable).max_by_key(|report| (report.has_quorum, report.last_term)).copied();
         let mut related = reports.clone();
         related.retain(|report| report.shares_history(view.unwrap_or(own)));
-        let (forecasts, are_of_keys): (Vec<_>, Vec<_>) = warnings::describe(&related).into_iter().unzip();
+        let (forecasts, are_of_keys): (Vec<_>, Vec<_>) = notices::warnings(&related).into_iter().unzip();
         let mut status = view.and_then(|view| with_quorum(view, &reports, survey, &forecasts)).unwrap_or_else(|| {
             let (summary, findings) = without_quorum(&reports, survey);
             let members = view.unwrap_or(own).members.iter().map(|member| {
@@ -216,7 +216,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
         findings.push(about(if learner.is_replica() { Condition::Replica } else { Condition::Learner }, learner));
     }
     let reported: Vec<_> = members.iter().map(|member| (member, report_of(member).copied())).collect();
-    let compression = compression::describe(&reported, view.is_migrating).into_iter();
+    let compression = notices::compression(&reported, view.is_migrating).into_iter();
     findings.extend(compression.map(|text| Finding::new(Condition::Compression, text)));
     findings.extend(view.is_migrating.then(|| Finding::new(Condition::Migrating, Condition::Migrating.row().text())));
     // etcd tells its peers nothing about its health, so only a leader can judge it.

@@ -13,8 +13,10 @@ use cetera_storage::revlog::{RevLog, RevLogOptions};
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 use prost::Message as _;
 
-use super::admission::{Action, Admission};
-use super::learners::{Attendance, pending_urls};
+use super::action::Action;
+use super::admission::Admission;
+use super::learners::Attendance;
+use super::pending::pending_urls;
 use super::*;
 use crate::history::{History, HistoryFile, Peers};
 use crate::published::MemberProgress;
@@ -267,7 +269,9 @@ fn only_one_process_gets_the_id_of_an_operators_learner() {
         ("m2", None, "Add("),
     ] {
         let mut leader = Leader::new(Member { name: name.into(), ..member(2) });
-        leader.2.claims.extend(claimant.map(|claimant| (2, claimant)));
+        if let Some(applicant) = claimant {
+            leader.2.proposed(&Action::Claim { learner: 2, applicant, name: String::new() });
+        }
         leader.assert_decides(POLICY, false, &applicant, expected);
     }
 }

@@ -1,6 +1,5 @@
 //! Describes the outages that members can see coming: a quota or a disk that fills, and a certificate that expires.
 
-use super::report::Report;
 use crate::conditions::{Condition, Finding};
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq, prost::Enumeration)]
@@ -60,7 +59,7 @@ impl Warning {
         })
     }
 
-    fn describe(&self, name: &str) -> Option<String> {
+    pub(super) fn describe(&self, name: &str) -> Option<String> {
         let Warning { flag, used_percent, history_percent, .. } = self;
         let left = self.seconds_left.map(|seconds| approximately(seconds.unsigned_abs()));
         let flags = if self.topic() == Topic::Quota { ", or set --compact-when-full" } else { "" };
@@ -109,20 +108,6 @@ impl Warning {
             _ => return None,
         })
     }
-}
-
-/// Describes the warnings in these reports, each with whether the keys are its cause. The members have the same keys,
-/// so only the most urgent quota is included.
-pub(super) fn describe(reports: &[&Report]) -> Vec<(Finding, bool)> {
-    let all = reports.iter().flat_map(|report| report.warnings.iter().map(move |warning| (*report, warning)));
-    let (quotas, others): (Vec<_>, Vec<_>) = all.partition(|(_, warning)| warning.topic() == Topic::Quota);
-    let urgency = |(_, it): &(&Report, &Warning)| (it.seconds_left.unwrap_or(i64::MAX), u32::MAX - it.used_percent);
-    // One member with the flag compacts for all.
-    let yields = reports.iter().any(|report| report.compacts_when_full);
-    let quotas = quotas.into_iter().filter(|(_, warning)| !(yields && warning.is_history));
-    let chosen = others.into_iter().chain(quotas.min_by_key(urgency));
-    let finding = |report: &Report, it: &Warning| Some(Finding::new(it.condition()?, it.describe(&report.label())?));
-    chosen.filter_map(|(report, warning)| Some((finding(report, warning)?, warning.is_of_keys()))).collect()
 }
 
 fn approximately(seconds: u64) -> String {

@@ -3,14 +3,10 @@
 use std::collections::BTreeSet;
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_proto::etcdserverpb::InternalRaftRequest;
-use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use cetera_raft::Role;
-use cetera_rng::member_id::is_replica_id;
 
 use super::{Mode, Node};
-use crate::auto::admission::{Action, Admission, REPLICA_UNSUPPORTED};
-use crate::auto::{BackupEnd, CompressionReport, JoinReply, Listed, Phase, Policy, Report};
+use crate::auto::{Action, BackupEnd, CompressionReport, JoinReply, Listed, Phase, Releases, Report};
 use crate::conditions::{Condition, Conditions, Finding};
 use crate::event::{Effects, Reply, Ticket};
 use crate::format::allows_compression;
@@ -27,12 +23,12 @@ impl Node {
         for member in members.iter_mut().filter(|_| self.leads()) {
             let progress = progress.iter().find(|progress| progress.member == member.id);
             member.is_active = progress.is_none_or(|progress| progress.is_active);
-            member.is_current = progress.is_none_or(|progress| self.as_leader.attendance.is_current(progress))
+            member.is_current = progress.is_none_or(|progress| self.auto.is_current(progress))
                 && !self.health.is_known_fenced(member.id);
         }
         for member in &mut members {
             member.codes = self.conditions_of(member.id).iter().map(|it| it.code().to_owned()).collect();
-            member.is_outpaced = !member.is_current && self.as_leader.attendance.is_outpaced(member.id);
+            member.is_outpaced = !member.is_current && self.auto.is_outpaced(member.id);
         }
         for member in members.iter_mut().filter(|member| self.links.answers(member.id)) {
             member.round_trip_ms = self.links.to(member.id).round_trip_ms;
@@ -136,21 +132,10 @@ impl Node {
 
     /// Proposes the next change for an applicant, if there is one.
     pub(super) fn on_join(&mut self, ticket: Ticket, applicant: &Report, voters: &[Report], effects: &mut Effects) {
-        self.as_leader.attendance.enter(self.group.term(), self.group.committed());
-        let is_new = !self.state.members().iter().any(|member| member.name == applicant.name);
-        let is_supported = if is_replica_id(applicant.member_id) { self.check_replica_support() } else { Ok(()) };
-        let action = is_supported.and_then(|()| self.check_automatic_changes(is_new)).and_then(|()| {
-            let admission = Admission {
-                cluster_id: self.config.cluster_id,
-                policy: self.config.joins,
-                feature_level: self.state.feature_level(),
-                is_auth_enabled: self.state.auth_view().is_enabled(),
-                membership: self.state.membership(),
-                progress: &self.progress(),
-                attendance: &self.as_leader.attendance,
-                voters,
-            };
-            admission.next_action(applicant)
+        self.auto.enter(self.group.term(), self.group.committed());
+        let action = self.releases().check_join(applicant).and_then(|()| match self.takes_actions() {
+            true => self.auto.admit(applicant, voters, &self.state, &self.progress()),
+            false => Err(JoinReply::in_progress()),
         });
         let reply =
             action.map(|action| self.propose_action(&action, effects)).err().unwrap_or_else(JoinReply::in_progress);
@@ -159,68 +144,38 @@ impl Node {
 
     /// Promotes or removes a learner that joined by itself. Called on every tick.
     pub(super) fn tend_learners(&mut self, effects: &mut Effects) {
-        let attendance = &mut self.as_leader.attendance;
-        attendance.enter(self.group.term(), self.group.committed());
-        if self.as_leader.progress.is_empty() || self.now_ms < attendance.due_ms {
-            return;
-        }
-        attendance.due_ms = self.now_ms + self.config.election_ms;
-        attendance.sample(&self.as_leader.progress, self.group.committed(), |id| self.health.is_known_fenced(id));
-        let Policy { is_auto, verifies_peers, .. } = self.config.joins;
-        let keeps_urls = !is_auto || self.state.auth_view().is_enabled() && !verifies_peers;
-        let members = self.state.members();
-        let is_fit = |id| !self.conditions_of(id).is_unreliable();
-        if let Some(action) = self.as_leader.attendance.next_action(&members, keeps_urls, is_fit)
-            && self.check_automatic_changes(false).is_ok()
+        self.auto.enter(self.group.term(), self.group.committed());
+        let is_fenced = |id| self.health.is_known_fenced(id);
+        if self.auto.sample(&self.as_leader.progress, self.group.committed(), self.now_ms, is_fenced)
+            && let Some(action) = self.auto.review_learners(&self.state, |id| !self.conditions_of(id).is_unreliable())
+            && self.releases().allow_change(false)
+            && self.takes_actions()
         {
             self.propose_action(&action, effects);
         }
     }
 
-    /// Checks that every voter runs a release with read replicas, which is one that answers pings.
-    fn check_replica_support(&self) -> Result<(), JoinReply> {
-        let is_recent = |member| self.contacts.is_recent(member, self.config.election_ms, self.now_ms);
-        let is_doubtful = |id| !self.links.answers(id) && (is_recent(id) || self.links.last_pong(id).is_none());
-        let members = self.state.members();
-        let mut others = members.iter().filter(|it| !it.is_learner && it.id != self.config.member_id);
-        match others.find(|voter| is_doubtful(voter.id)) {
-            _ if self.state.is_migrating() => Err(JoinReply::refused(REPLICA_UNSUPPORTED)),
-            Some(voter) if is_recent(voter.id) => Err(JoinReply::refused(REPLICA_UNSUPPORTED)),
-            Some(voter) => Err(JoinReply::refused(format!(
-                "A read replica cannot join until the leader knows which release member {:x} runs. Start that \
-                 member, or remove it.",
-                voter.id
-            ))),
-            None => Ok(()),
+    fn releases(&self) -> Releases<'_> {
+        Releases {
+            member_id: self.config.member_id,
+            state: &self.state,
+            progress: self.progress(),
+            contacts: &self.contacts,
+            links: &self.links,
+            election_ms: self.config.election_ms,
+            now_ms: self.now_ms,
         }
     }
 
-    /// An older member that is down blocks only growth. It may be the one that needs a replacement.
-    fn check_automatic_changes(&mut self, grows: bool) -> Result<(), JoinReply> {
-        let has_older =
-            self.progress().iter().any(|it| (grows || it.is_active) && self.contacts.older.contains(&it.member));
-        if self.state.is_migrating() || has_older {
-            return Err(JoinReply::refused(
-                "Members do not join automatically while a member runs etcd or an older release. Finish the upgrade.",
-            ));
-        }
-        let is_able = self.has_quorum() && !self.health.is_fenced() && self.group.takes_proposals();
-        if is_able && self.takes_changes() { Ok(()) } else { Err(JoinReply::in_progress()) }
+    fn takes_actions(&mut self) -> bool {
+        self.has_quorum() && !self.health.is_fenced() && self.group.takes_proposals() && self.takes_changes()
     }
 
     fn propose_action(&mut self, action: &Action, effects: &mut Effects) {
         effects.tally.initiatives.push(action.initiative(self.state.membership()));
-        if let Action::Add(learner) = action
-            && is_injected(Bug::LearnerForgotten)
-        {
-            self.as_leader.attendance.added.push(learner.id);
-        }
+        self.auto.proposed(action);
         // The next request or round repeats a change that is dropped.
-        if let Action::Claim { learner, applicant, name } = action {
-            self.as_leader.attendance.claims.insert(*learner, *applicant);
-            let member_attributes = Some(Attributes { name: name.clone(), client_urls: Vec::new() });
-            let naming = ClusterMemberAttrSetRequest { member_id: *learner, member_attributes };
-            let request = InternalRaftRequest { cluster_member_attr_set: Some(naming.into()), ..Default::default() };
+        if let Some(request) = action.request() {
             let _ = self.group.propose([self.proposals.own_request(request).1]);
         } else if let Some(change) = action.entry(self.proposals.own_request_id()) {
             let _ = self.submit_change(&change);

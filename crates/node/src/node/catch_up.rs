@@ -76,7 +76,7 @@ impl Node {
         let released = self.group.first_index() - 1..floor;
         for (member, index) in receiving.map(|it| (it.member, it.matched)).chain(self.outgoing.receivers()) {
             if released.contains(&index) {
-                self.as_leader.attendance.outpace(member);
+                self.auto.outpace(member);
             }
         }
         self.dirty |= self.retention.released(floor, self.covered());
