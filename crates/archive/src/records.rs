@@ -246,3 +246,11 @@ pub fn read<T: DeserializeOwned>(store: &dyn Store, path: &str) -> Result<Option
     reader.take(RECORD_BYTES_MAX).read_to_end(&mut text).map_err(|error| crate::codec::read_error(path, &error))?;
     serde_json::from_slice(&text).map(Some).map_err(|error| Error::corrupt(path, error))
 }
+
+/// Treats a damaged record as missing.
+pub(crate) fn intact<T>(read: Result<Option<T>, Error>) -> Result<Option<T>, Error> {
+    match read {
+        Err(Error::Corrupt { .. }) => Ok(None),
+        read => read,
+    }
+}

@@ -5,10 +5,9 @@ use cetera_state::StateExport;
 use super::Archiver;
 use super::head::HeadFile;
 use super::proof::Point;
-use super::timelines::intact;
 use crate::chunk::Chunk;
 use crate::layout::{self, BaseName, ChunkName};
-use crate::records::{self, Epoch, Head, Manifest, Mark, Timeline};
+use crate::records::{self, Epoch, Head, Manifest, Mark, Timeline, intact};
 use crate::status::{Failure, FailureCause};
 use crate::{Error, Store};
 

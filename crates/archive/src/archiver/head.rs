@@ -3,8 +3,7 @@
 //! The head is one object that the leader replaces. If the store refuses that, as write-once buckets do, the timeline
 //! switches to numbered heads for good, and the last one counts.
 
-use super::timelines::intact;
-use crate::records::{self, Head, Hex};
+use crate::records::{self, Head, Hex, intact};
 use crate::store::{StoreError, StoreErrorKind};
 use crate::{Error, Store, catalog, layout};
 

@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::Archiver;
 use super::head::may_be_write_once;
-use super::timelines::{Survey, intact};
-use crate::records::{self, Hex, Timeline};
+use super::timelines::Survey;
+use crate::records::{self, Hex, Timeline, intact};
 use crate::store::{Object, StoreError, StoreErrorKind, Upload};
 use crate::{Error, Store, catalog, layout};
 

@@ -10,8 +10,8 @@ use super::Archiver;
 use super::end::End;
 use super::head::{HeadFile, may_be_write_once};
 use super::shared::Tenure;
-use super::timelines::{RECENT_MAX, Relation, cause, intact, relation};
-use crate::records::{self, Cause, Earlier, FORMAT, Head, Hex, Owner, Timeline};
+use super::timelines::{RECENT_MAX, Relation, cause, relation};
+use crate::records::{self, Cause, Earlier, FORMAT, Head, Hex, Owner, Timeline, intact};
 use crate::succession::{self, Claim, Succession, silence_ms};
 use crate::{Error, Store, catalog, layout};
 

@@ -8,10 +8,9 @@ use cetera_raft::{Entry, EntryKind};
 use cetera_state::StateExport;
 
 use super::Archiver;
-use super::timelines::intact;
 use crate::chunk::Chunk;
 use crate::layout::{self, BaseName, ChunkName};
-use crate::records::{self, Epoch, Hash, Head, Hex, Manifest, Mark, Timeline};
+use crate::records::{self, Epoch, Hash, Head, Hex, Manifest, Mark, Timeline, intact};
 use crate::{Error, Store};
 
 /// Each leader change in an idle cluster adds a chunk without a request.

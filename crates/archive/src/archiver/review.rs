@@ -6,11 +6,10 @@ use super::Archiver;
 use super::proof::Point;
 use super::scrub::Scrub;
 use super::shared::Tenure;
-use super::timelines::intact;
 use crate::catalog::{Base, Catalog};
 use crate::chunk::Chunk;
 use crate::layout::{self, BaseName, ChunkName};
-use crate::records::{self, Manifest, Mark};
+use crate::records::{self, Manifest, Mark, intact};
 use crate::{Error, retention};
 
 /// Chunks overlap only after a leader change or a failed upload. One that is forgotten is read again.

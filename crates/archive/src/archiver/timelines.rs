@@ -8,7 +8,7 @@ use super::Archiver;
 use super::end::End;
 use super::head::HeadFile;
 use crate::catalog::{self, Catalog};
-use crate::records::{self, Cause, Earlier, Epoch, FORMAT, Hex, Mark, Start, Timeline};
+use crate::records::{self, Cause, Earlier, Epoch, FORMAT, Hex, Mark, Start, Timeline, intact};
 use crate::status::{Failure, FailureCause};
 use crate::store::StoreErrorKind;
 use crate::succession::{self, Claim};
@@ -88,14 +88,6 @@ pub(super) fn cause(history: History) -> Cause {
         History { branch: 1.., .. } => Cause::ForceNewCluster,
         _ if history.is_restored() => Cause::Restore,
         _ => Cause::Bootstrap,
-    }
-}
-
-/// Treats a damaged record as missing.
-pub(super) fn intact<T>(read: Result<Option<T>, Error>) -> Result<Option<T>, Error> {
-    match read {
-        Err(Error::Corrupt { .. }) => Ok(None),
-        read => read,
     }
 }
 
