@@ -34,7 +34,8 @@ pub(crate) use watch_stream::{Command, reason};
 
 use crate::config::{Config, Endpoints};
 use crate::namespace::Namespace;
-use crate::transport::balancer::{Balancer, lock};
+use crate::sync::lock;
+use crate::transport::balancer::Balancer;
 use crate::transport::endpoint::Endpoint;
 use crate::{Error, IntoBytes, Op, OpResponse};
 

@@ -137,6 +137,7 @@ mod response;
 mod runtime;
 mod status;
 mod stream;
+mod sync;
 #[doc(hidden)]
 pub mod time;
 #[cfg(not(no_tls))]

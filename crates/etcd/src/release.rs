@@ -19,8 +19,8 @@ use tokio::task::JoinSet;
 use tracing::warn;
 
 use crate::runtime::spawn_independent;
+use crate::sync::lock;
 use crate::time::{sleep, timeout};
-use crate::transport::balancer::lock;
 use crate::{Client, Error, LeaseId, Txn};
 
 /// The longest time by which releases delay the exit of the process.

@@ -8,6 +8,7 @@ pub(crate) mod health;
 pub(crate) mod message;
 pub(crate) mod parts;
 mod preface;
+mod probe;
 #[cfg(not(no_tls))]
 mod sniff;
 // Windows has no SIGPIPE, and on Apple's systems Tokio sets `SO_NOSIGPIPE`.

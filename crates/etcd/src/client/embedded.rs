@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::watch;
 
 use super::Client;
-use crate::transport::balancer::{Balancer, lock};
+use crate::sync::lock;
+use crate::transport::balancer::Balancer;
 use crate::{Code, Error};
 
 /// The Unix sockets that a client or an embedded member of this process uses, by URL.

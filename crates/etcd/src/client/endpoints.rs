@@ -3,8 +3,8 @@
 use super::{Client, RetryPolicy};
 use crate::Error;
 use crate::config::{Config, Endpoints};
+use crate::sync::lock;
 use crate::time::sleep;
-use crate::transport::balancer::lock;
 use crate::transport::endpoint::Endpoint;
 use cetera_proto::etcdserverpb::{MemberListRequest, MemberListResponse};
 use cetera_proto::services::MethodId;

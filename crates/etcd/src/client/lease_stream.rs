@@ -12,8 +12,9 @@
 
 use super::{Client, Token};
 use crate::runtime::spawn_independent;
+use crate::sync::lock;
 use crate::time::{sleep, sleep_until, timeout_at};
-use crate::transport::balancer::{Choice, lock};
+use crate::transport::balancer::Choice;
 use crate::transport::stream::{Receiver, Sender};
 use crate::{Error, Header, LeaseId, Status};
 use cetera_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};

@@ -13,8 +13,9 @@ use http::HeaderValue;
 use tokio::task::JoinSet;
 
 use super::{Client, MAX_ATTEMPTS, RETRY_DELAY};
+use crate::sync::lock;
 use crate::time::{sleep, timeout};
-use crate::transport::balancer::{Choice, lock};
+use crate::transport::balancer::Choice;
 use crate::{Code, Config, Status};
 
 /// The maximum number of login attempts before the request fails.

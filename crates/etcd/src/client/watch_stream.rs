@@ -15,8 +15,9 @@ pub(super) mod queue;
 
 use super::failover::PROBE_DELAY;
 use super::{Client, Token};
+use crate::sync::lock;
 use crate::time::sleep;
-use crate::transport::balancer::{Choice, lock};
+use crate::transport::balancer::Choice;
 use crate::transport::connection::Connection;
 use crate::transport::stream::{Receiver, Sender};
 use crate::{Code, Error, Status};

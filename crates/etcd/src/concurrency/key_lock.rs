@@ -15,8 +15,8 @@ use ::bytes::Bytes;
 use tokio::sync::{OwnedMutexGuard, watch};
 
 use super::wait::{back_off, delete_created};
+use crate::sync::lock;
 use crate::time::timeout_at;
-use crate::transport::balancer::lock;
 use crate::{Client, Error};
 
 /// Marks background work that `Session::settled` waits for.

@@ -22,8 +22,8 @@ use super::wait::{delete_created, unique};
 use super::work_queue::CLAIMS;
 use crate::client::State;
 use crate::runtime::spawn_independent;
+use crate::sync::lock;
 use crate::time::{sleep, timeout};
-use crate::transport::balancer::lock;
 use crate::{Client, Error, Lease, LeaseId};
 
 /// The longest time between sweeps. A proxy keeps its connections open across a restore.

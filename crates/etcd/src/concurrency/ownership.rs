@@ -12,8 +12,8 @@ use tracing::{debug, warn};
 use super::Session;
 use super::wait::{back_off, deletion};
 use crate::client::State;
+use crate::sync::lock;
 use crate::time::sleep;
-use crate::transport::balancer::lock;
 use crate::{Client, Error, KeyValue, LeaseId, LeaseLost};
 
 /// The longest time by which checking the lease delays the report of a deleted key.

@@ -9,8 +9,8 @@ use tracing::{debug, info, warn};
 
 use super::ownership::gone;
 use super::wait::commit_idempotent;
+use crate::sync::lock;
 use crate::time::sleep;
-use crate::transport::balancer::lock;
 use crate::{Client, Error, IntoBytes, Lease, Put, Txn};
 
 /// The minimum interval between attempts to write the key.

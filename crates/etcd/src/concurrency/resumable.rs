@@ -9,8 +9,8 @@ use std::{fmt, future, mem, thread};
 
 use tokio::runtime::Handle;
 
+use crate::sync::lock;
 use crate::time::sleep_until;
-use crate::transport::balancer::lock;
 
 /// How long a canceled call is kept.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);

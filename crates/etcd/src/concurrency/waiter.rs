@@ -15,7 +15,7 @@ use super::ledger::Tenure;
 use super::ownership::Ownership;
 use super::wait::{back_off, commit_idempotent, delete_created, deletion};
 use crate::release::{Release, Request};
-use crate::transport::balancer::lock;
+use crate::sync::lock;
 use crate::{Compare, Delete, Error, Get, Header, KeyValue, LeaseLost, Put, Txn};
 
 /// Tracks a put of a locked key. Dropping it while the outcome is unknown starts the cleanup task.

@@ -13,8 +13,8 @@ mod write;
 
 use super::Kind;
 use crate::namespace::Namespace;
+use crate::sync::lock;
 use crate::time::sleep;
-use crate::transport::balancer::lock;
 use crate::{Client, Compare, Delete, Error, Event, Get, IntoBytes, KeyValue, Lease, LeaseId, Op, OpResponse, Put};
 use crate::{GetResponse, Watcher};
 use ::bytes::Bytes;

@@ -4,7 +4,7 @@ use super::MemberClient;
 use super::destination::Destination;
 use crate::Error;
 use crate::stream::awaited;
-use crate::transport::balancer::lock;
+use crate::sync::lock;
 use crate::transport::stream::Receiver;
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};

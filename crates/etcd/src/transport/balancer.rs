@@ -8,10 +8,11 @@ use super::connection::Connection;
 use super::dial::{Failure, dial};
 use super::endpoint::Endpoint;
 use crate::config::deadline_after;
+use crate::sync::lock;
 use crate::time::sleep;
 use crate::{Config, Status};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -80,11 +81,6 @@ impl Slot {
             alive: watch::Sender::new(()),
         }
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Ignore poisoning: no code panics under these locks, and the data would stay consistent if it did.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Balancer {

@@ -2,7 +2,7 @@
 
 use super::history::{Position, Seen};
 use crate::namespace::Namespace;
-use crate::transport::balancer::lock;
+use crate::sync::lock;
 use crate::transport::connection::Connection;
 use crate::{GetResponse, Status};
 use cetera_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use ::bytes::Bytes;
 
 use crate::concurrency::layout::Layout;
-use crate::transport::balancer::lock;
+use crate::sync::lock;
 use crate::{Client, Error, KeyValue, prefix_end};
 
 /// The number of keys that one sort fetches.

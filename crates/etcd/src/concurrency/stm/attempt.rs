@@ -1,7 +1,7 @@
 //! Tracks the reads and writes of one STM attempt.
 
 use super::Isolation;
-use crate::transport::balancer::lock;
+use crate::sync::lock;
 use crate::{Client, Compare, Delete, Error, Get, Header, IntoBytes, KeyValue, LeaseId, Op, OpResponse, Put, Txn};
 use ::bytes::Bytes;
 use std::collections::{BTreeMap, HashMap};

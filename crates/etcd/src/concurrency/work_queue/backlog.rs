@@ -9,7 +9,7 @@ use super::search::{Found, Ids, search};
 use crate::concurrency::Session;
 use crate::concurrency::undo::Undos;
 use crate::concurrency::wait::random;
-use crate::transport::balancer::lock;
+use crate::sync::lock;
 use crate::{Client, Error, LeaseId};
 
 pub(super) const ITEMS: &str = ".items/";

@@ -14,8 +14,8 @@ use super::line::{self, Place};
 use crate::Error;
 use crate::concurrency::Session;
 use crate::concurrency::wait::back_off;
+use crate::sync::lock;
 use crate::time::sleep;
-use crate::transport::balancer::lock;
 
 /// The delay after the storage quota or a limit has rejected a request.
 const REJECTION_DELAY: Duration = Duration::from_secs(1);

@@ -12,8 +12,8 @@ use ::bytes::Bytes;
 use super::backlog::{Backlog, CLAIMS, IDLE, ITEMS};
 use crate::concurrency::Session;
 use crate::concurrency::wait::next_batch;
+use crate::sync::lock;
 use crate::time::sleep_until;
-use crate::transport::balancer::lock;
 use crate::{Delete, Error, Event};
 
 /// The second worker in line waits twice this long for the first. Each doubling of its position adds as much again.

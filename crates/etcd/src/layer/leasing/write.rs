@@ -2,7 +2,7 @@
 
 use super::cache::Span;
 use super::{REVOKE, Shared};
-use crate::transport::balancer::lock;
+use crate::sync::lock;
 use crate::{Client, Compare, Delete, Error, Get, KeyValue, Op, OpResponse, Put, Txn, TxnResponse};
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::request_op::Request;

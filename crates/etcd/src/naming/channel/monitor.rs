@@ -14,8 +14,8 @@ use tonic::transport::Endpoint;
 use tracing::{info, warn};
 
 use super::sigpipe::suppressed;
+use crate::sync::lock;
 use crate::time::{sleep, timeout};
-use crate::transport::balancer::lock;
 
 /// The timeout for a connection attempt, unless the endpoint has its own.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
