@@ -1,7 +1,7 @@
-//! Checks that the top-level modules of each crate have no dependency cycles.
+//! Checks that sibling modules have no dependency cycles.
 //!
-//! A top-level module includes its submodules. It depends on another through a `crate::` path, a `super::` path that
-//! reaches the crate root, or a name that the root imports with `use`. Test code is exempt.
+//! A module includes its submodules. It depends on a sibling through a `crate::` or `super::` path that names the
+//! sibling, or an item that their parent imports from it with `use`. Test code is exempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,6 +12,20 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 use crate::shell::{self, Result};
 
+/// The directories whose modules still form a cycle. Do not add any.
+const EXEMPT: &[&str] = &[
+    "archive/src/restore",
+    "ctl/src/connect",
+    "etcd/src/concurrency",
+    "etcd/src/concurrency/work_queue",
+    "server/src/front",
+    "server/src/node_thread",
+    "sim/src/host",
+    "storage/src/revlog",
+    "storage/src/vfs",
+    "storage/src/wal",
+];
+
 /// Returns an error that lists the references in each cycle.
 pub(crate) fn check() -> Result {
     let mut closing = Vec::new();
@@ -19,10 +33,10 @@ pub(crate) fn check() -> Result {
         closing.extend(Names::read(&root, &|file| fs::read_to_string(file))?.closing());
     }
     if closing.is_empty() {
-        shell::say("no cycles between top-level modules\n");
+        shell::say("no cycles between sibling modules\n");
         return Ok(());
     }
-    Err(format!("top-level modules form a cycle:\n  {}", closing.join("\n  ")))
+    Err(format!("sibling modules form a cycle:\n  {}", closing.join("\n  ")))
 }
 
 /// Returns the root file of each library and binary in the workspace.
@@ -38,18 +52,24 @@ struct Names<'a> {
     /// The directory of the crate root.
     dir: &'a Path,
     text: &'a dyn Fn(&Path) -> io::Result<String>,
-    tops: BTreeSet<String>,
-    /// Maps each name that the root imports to the module or crate that provides it.
+    /// The children of each module, by its path from the crate root.
+    scopes: BTreeMap<Vec<String>, Siblings>,
+}
+
+/// The references between the children of one module.
+#[derive(Default)]
+struct Siblings {
+    modules: BTreeSet<String>,
+    /// Maps each name that the parent imports to the module or crate that provides it.
     taken_over: BTreeMap<String, String>,
-    /// Each reference: the referring top-level module, the root-level name and the source location.
+    /// Each reference: the referring child, the name in the parent and the source location.
     named: Vec<(String, String, String)>,
 }
 
 impl<'a> Names<'a> {
     fn read(root: &'a Path, text: &'a dyn Fn(&Path) -> io::Result<String>) -> Result<Names<'a>> {
         let dir = root.parent().unwrap_or(root);
-        let (tops, taken_over, named) = Default::default();
-        let mut names = Names { dir, text, tops, taken_over, named };
+        let mut names = Names { dir, text, scopes: BTreeMap::new() };
         names.file(root, &[])?;
         Ok(names)
     }
@@ -77,10 +97,10 @@ impl<'a> Names<'a> {
                     let module = [module, &[name.to_string()]].concat();
                     self.module(body, file, &module, &std::mem::take(&mut paths))?;
                 }
-                (TokenTree::Ident(word), _) if word == "use" && module.is_empty() => {
-                    let end = item(rest);
-                    self.take_over(&rest[..end], None);
-                    at += end;
+                (TokenTree::Ident(word), [TokenTree::Ident(start), ..])
+                    if word == "use" && (module.is_empty() || start != "crate") =>
+                {
+                    self.children_of(module).take_over(&rest[..item(rest)], None);
                 }
                 (TokenTree::Ident(word), _) if !behind && (word == "crate" || word == "super") => {
                     self.path(&tokens[at - 1..], file, module, module.len());
@@ -94,8 +114,8 @@ impl<'a> Names<'a> {
 
     /// Scans a module. `paths` are the files that its `path` attributes name, one for each platform.
     fn module(&mut self, body: &TokenTree, file: &Path, module: &[String], paths: &[String]) -> Result {
-        if let [top] = module {
-            self.tops.insert(top.clone());
+        if let [parent @ .., name] = module {
+            self.children_of(parent).modules.insert(name.clone());
         }
         if let TokenTree::Group(group) = body {
             return self.tokens(group.stream(), file, module);
@@ -106,8 +126,8 @@ impl<'a> Names<'a> {
         self.file(&self.dir.join(module.join("/")).with_extension("rs"), module)
     }
 
-    /// Records the root-level name that a path refers to, or each one for a list in braces. The path starts `depth`
-    /// levels below the root.
+    /// Records the first name at which a path leaves `module`'s own, or each one for a list in braces. The path starts
+    /// at the ancestor `depth` levels below the root.
     fn path(&mut self, path: &[TokenTree], file: &Path, module: &[String], depth: usize) {
         match path {
             [TokenTree::Group(list), ..] if list.delimiter() == Delimiter::Brace => {
@@ -119,10 +139,11 @@ impl<'a> Names<'a> {
                     "crate" => 0,
                     "super" => depth.saturating_sub(1),
                     "self" => depth,
+                    name if module.get(depth).is_some_and(|own| own == name) => depth + 1,
                     name => {
-                        if let ([top, ..], 0) = (module, depth) {
+                        if let Some(own) = module.get(depth) {
                             let place = format!("{}:{}", file.display(), word.span().start().line);
-                            self.named.push((top.clone(), name.to_owned(), place));
+                            self.children_of(&module[..depth]).named.push((own.clone(), name.to_owned(), place));
                         }
                         return;
                     }
@@ -138,8 +159,19 @@ impl<'a> Names<'a> {
         }
     }
 
-    /// Records the names that a `use` in the root imports. Inside braces, `from` is the first segment of the enclosing
-    /// path.
+    fn children_of(&mut self, module: &[String]) -> &mut Siblings {
+        self.scopes.entry(module.to_vec()).or_default()
+    }
+
+    fn closing(&self) -> Vec<String> {
+        let is_exempt = |parent: &[String]| EXEMPT.iter().any(|dir| self.dir.join(parent.join("/")).ends_with(dir));
+        self.scopes.iter().filter(|(parent, _)| !is_exempt(parent)).flat_map(|(_, it)| it.closing()).collect()
+    }
+}
+
+impl Siblings {
+    /// Records the names that a `use` in the parent imports. Inside braces, `from` is the first segment of the
+    /// enclosing path.
     fn take_over(&mut self, paths: &[TokenTree], from: Option<&str>) {
         for path in paths.split(|token| is(token, ',')) {
             let (mut from, mut name) = (from.map(str::to_owned), String::new());
@@ -163,8 +195,8 @@ impl<'a> Names<'a> {
     fn closing(&self) -> Vec<String> {
         let mut lines = BTreeMap::new();
         for (module, name, place) in &self.named {
-            let other = if self.tops.contains(name) { Some(name) } else { self.taken_over.get(name) };
-            if let Some(other) = other.filter(|other| *other != module && self.tops.contains(*other)) {
+            let other = if self.modules.contains(name) { Some(name) } else { self.taken_over.get(name) };
+            if let Some(other) = other.filter(|other| *other != module && self.modules.contains(*other)) {
                 lines.entry((module, other)).or_insert(place);
             }
         }
@@ -229,6 +261,20 @@ mod tests {
             ("two/deep.rs", "fn f() {\n    println!(\"{}\", super::super::three::Three);\n}"),
         ];
         let lines = ["one.rs:3: one uses two", "three.rs:1: three uses one", "two/deep.rs:2: two uses three"];
+        assert_eq!(closing(&files), lines);
+    }
+
+    #[test]
+    fn a_cycle_is_found_between_submodules() {
+        let files = [
+            ("lib.rs", "mod top; mod one {}"),
+            ("top.rs", "mod one; mod two; mod three; mod leaf; use self::three::Three; use crate::one::Outer;"),
+            ("top/one.rs", "use super::{leaf, two::Two};"),
+            ("top/two.rs", "use super::Three;"),
+            ("top/three.rs", "use crate::top::one::One;"),
+            ("top/leaf.rs", "use super::Outer; use crate::one;"),
+        ];
+        let lines = ["top/one.rs:1: one uses two", "top/three.rs:1: three uses one", "top/two.rs:1: two uses three"];
         assert_eq!(closing(&files), lines);
     }
 
