@@ -96,7 +96,9 @@ impl Peers {
             branch: self.history.branch,
             epoch: state.epochs().current(),
             applied_index: state.applied_index(),
+            // A removal erases the client URLs, which must not release a wiped member to bootstrap or adopt this ID.
             receiver_started: self.started.contains(&member)
+                || state.membership().removed().contains(&member)
                 || state.membership().get(member).is_some_and(|it| !it.client_urls.is_empty()),
             receiver_rejected: one_sided,
             ..HistoryStamp::default()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cetera_proto::raftpb::{self, MessageType};
 use cetera_raft::EntryKind;
 
-use super::{Mode, Node};
+use super::{Mode, Node, was_removed};
 use crate::event::Effects;
 use crate::history::bootstrap::term_after;
 use crate::history::{Conflict, History};
@@ -124,7 +124,8 @@ impl Node {
     }
 
     pub(super) fn note_conflict(&mut self, member: u64, history: History) {
-        if self.peers.conflict_of(member) == Some(Conflict::Forked) {
+        // As in the transport, a removed member is no witness: this log already continues without it.
+        if self.peers.conflict_of(member) == Some(Conflict::Forked) && !was_removed(&self.state, member) {
             self.note_stranger(history);
         }
     }

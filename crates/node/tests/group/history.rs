@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cetera_node::Unarchived;
 use cetera_node::event::Event;
-use cetera_node::history::Conflict;
+use cetera_node::history::{Conflict, History};
 use cetera_proto::ceterapb::{Epoch, HistoryStamp, PeerMessage};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -453,4 +453,28 @@ fn upgraded_members_stay_one_cluster_with_an_older_release() {
     serve(&mut cluster, &[0, 1, 2], "b");
     run_unfenced(&mut cluster);
     assert!((0..3).all(|at| cluster.published(at).history.history.is_legacy() && conflicts(&cluster, at).is_empty()));
+}
+
+#[test]
+fn wiped_members_stay_empty_beside_a_forced_one_and_cannot_supersede_it() {
+    let mut cluster = Cluster::new(3);
+    serve(&mut cluster, &[0, 1, 2], "old");
+    for at in 1..3 {
+        cluster.wipe(at);
+        cluster.start(at);
+    }
+    cluster.tick(seconds(3));
+    cluster.crash(0);
+    cluster.force_new_cluster = true;
+    cluster.start(0);
+    cluster.tick(seconds(10));
+    assert!((1..3).all(|at| !cluster.published(at).history.history.is_decided()));
+
+    let forced = cluster.published(0);
+    let History { origin, id, branch } = forced.history.history;
+    let epoch = Some(Epoch { term: 2, first_index: 4, mark: 7 });
+    let history = Some(HistoryStamp { origin, id, branch, epoch, applied_index: 9, ..HistoryStamp::default() });
+    cluster.step(0, vec![Event::Peer(vec![PeerMessage { from: 2, to: 1, history, ..PeerMessage::default() }])]);
+    assert_eq!(conflicts(&cluster, 0), [(2, Conflict::Forked)]);
+    serve(&mut cluster, &[0], "new");
 }
