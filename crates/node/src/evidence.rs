@@ -11,7 +11,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use cetera_state::State;
-use cetera_storage::vfs::{Vfs, copy_file, is_disk_full, list_if_present, read_file, replace_file};
+use cetera_storage::vfs::{Vfs, copy_file, is_disk_full, list_if_present, read_file, remove_if_present, replace_file};
 use cetera_storage::wal::WalReader;
 use cetera_storage::{checkpoint, datadir};
 
@@ -102,10 +102,31 @@ impl SaveState {
 }
 
 /// Durably marks the state with revision log `log` as bad. `member` is the directory that contains the logs.
+///
+/// # Errors
+/// The marker file is not durable. The fence is then recorded in the length of the lock file, which needs neither a
+/// directory entry nor a data block.
 pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
+    create_marker(vfs, member, log).inspect_err(|_| _ = mark_in_place(vfs, member, Some(log)))
+}
+
+fn mark_in_place(vfs: &dyn Vfs, member: &Path, log: Option<u32>) -> io::Result<()> {
+    let file = vfs.open(&member.join(datadir::LOCK_FILE))?;
+    file.set_len(log.map_or(0, |log| u64::from(log) + 1))?;
+    file.sync_data()
+}
+
+fn marked_in_place(vfs: &dyn Vfs, member: &Path) -> io::Result<Option<u32>> {
+    match vfs.open_read_only(&member.join(datadir::LOCK_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        file => Ok(file?.len()?.checked_sub(1).and_then(|log| log.try_into().ok())),
+    }
+}
+
+fn create_marker(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     let path = member.join(mark_name(log));
     match vfs.create(&path) {
-        Err(error) if is_disk_full(&error) && marked(vfs, member)?.contains(&log) => {}
+        Err(error) if is_disk_full(&error) && vfs.list(member)?.contains(&mark_name(log)) => {}
         Err(error) if is_disk_full(&error) => vfs.rename(&member.join(SPARE_MARKER), &path).map_err(|_| error)?,
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
@@ -127,12 +148,17 @@ pub(crate) fn reserve_marker(vfs: &dyn Vfs, member: &Path) {
 /// Returns the numbers of the revision logs that are marked as bad.
 pub fn marked(vfs: &dyn Vfs, member: &Path) -> io::Result<Vec<u32>> {
     let number = |name: &String| u32::from_str_radix(name.strip_prefix(DIRECTORY)?.strip_prefix('.')?, 16).ok();
-    Ok(vfs.list(member)?.iter().filter_map(number).collect())
+    let mut logs: Vec<u32> = vfs.list(member)?.iter().filter_map(number).collect();
+    logs.extend(marked_in_place(vfs, member)?.filter(|log| !logs.contains(log)));
+    Ok(logs)
 }
 
 /// Removes the marker of `log`, which is trusted again or has been replaced.
 pub fn unmark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
-    vfs.remove(&member.join(mark_name(log)))?;
+    if marked_in_place(vfs, member)? == Some(log) {
+        mark_in_place(vfs, member, None)?;
+    }
+    remove_if_present(vfs, &member.join(mark_name(log)))?;
     reserve_marker(vfs, member);
     vfs.sync_dir(member)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cetera_node::event::{Rejection, Reply};
 use cetera_proto::etcdserverpb::{self as pb, AlarmType};
 use cetera_state::{ApplyError, StateHash};
+use cetera_storage::vfs::memory::{Fault, FaultError, Op};
 
 use crate::group::harness::{Cluster, seconds};
 
@@ -66,9 +67,24 @@ fn a_fenced_member_votes_and_does_not_lead() {
 
 #[test]
 fn a_divergent_member_is_not_trusted_after_a_restart() {
+    restart_divergent(&[]);
+}
+
+#[test]
+fn a_divergent_member_that_can_neither_create_nor_rename_a_file_is_not_trusted_after_a_restart() {
+    restart_divergent(&[Op::Create, Op::Rename]);
+}
+
+/// The `failing` operations lack space until the restart.
+fn restart_divergent(failing: &[Op]) {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
     let faulty = (leader + 1) % 3;
+    cluster.put(leader, "first", "value");
+    cluster.tick(3);
+    for operation in failing {
+        cluster.hosts[faulty].vfs.fail(Fault::always(*operation, FaultError::Enospc));
+    }
     cluster.lose_snapshots = true;
     spoil(&mut cluster, leader, faulty);
     cluster.tick(REPORTS);
