@@ -39,6 +39,7 @@ pub mod limits;
 pub mod links;
 mod log_writes;
 mod long_apply;
+mod lost_log;
 pub mod migration;
 pub mod node;
 pub mod nospace;

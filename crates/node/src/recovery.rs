@@ -21,8 +21,8 @@
 //! Invariants:
 //!
 //! - Corruption in the synced part of the write-ahead log prevents startup, with an error that names the file and
-//!   offset, unless it is one flipped bit and another voter can repair the member. A torn tail after that part is
-//!   truncated and reported.
+//!   offset, unless it is one flipped bit or a lost end, and other voters can repair the member. A torn tail after that
+//!   part is truncated and reported.
 //! - The revision log is truncated only after every record that the replay may read has been verified. Otherwise its
 //!   later records may be the only evidence of what the entries did.
 //! - A joiner never replays the log onto a state that lacks restored data (see `bootstrap::first_offered`).
@@ -66,6 +66,7 @@ use crate::format::Format;
 use crate::history::HistoryFile;
 use crate::history::bootstrap;
 use crate::limits;
+use crate::lost_log;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{Unannotated, decode, each_logged, replay_entry};
 use crate::retention::{Minimums, Unarchived};
@@ -308,7 +309,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     if ownership::lacks_restored_checkpoint(vfs.as_ref(), data_dir.member_dir(), stored_history.unwrap_or_default())? {
         return Err(damage::explain(format_args!("{}: the checkpoint is missing", checkpoints.display())).into());
     }
-    let mut applied_state = restore(vfs, &data_dir, &start, reader, &wal.reader(), &mut corrupt)?;
+    let (mut applied_state, awaited_term) = restore(vfs, &data_dir, &start, reader, &wal.reader(), &mut corrupt)?;
     // The replay then succeeds on a full disk.
     applied_state.store_mut().log_mut().defer_writes().map_err(storage)?;
     let budget = start.budget();
@@ -333,6 +334,9 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     if hard_state.term < restored_term {
         // The snapshot's term was not saved yet, so this member cannot have voted in it.
         hard_state = raftpb::HardState { term: restored_term, vote: 0, ..hard_state };
+    }
+    if let Some(term) = awaited_term.filter(|term| *term > hard_state.term) {
+        hard_state = raftpb::HardState { term, vote: metadata.node_id, ..hard_state };
     }
     let reader = wal.reader();
     let bootstrapping = bootstrap::bootstrap_end(&reader).min(hard_state.commit);
@@ -413,7 +417,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         sole_voter: group.is_sole_voter(),
         forced,
         corrupt_checkpoints,
-        corruption: corrupt.found.as_ref().map(ToString::to_string).or(corrected),
+        corruption: corrected.or_else(|| corrupt.found.as_ref().map(ToString::to_string)),
         removed,
     };
     let config = NodeConfig {
@@ -476,7 +480,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         wal: reader,
         history,
         history_file,
-        evidence: Evidence::new(patience, stop),
+        evidence: Evidence::new(patience, stop).after_loss(awaited_term),
         format,
         budget,
         snapshot_need: snapshots.need(),
@@ -542,7 +546,8 @@ fn open_wal(
     Ok(Some((wal, recovered, true)))
 }
 
-/// Loads the state, and truncates its revision log unless that is corrupt. A corrupt state never writes a record.
+/// Loads the state, and truncates its revision log unless that is corrupt. A corrupt state never writes a record. Also
+/// returns the term that the write-ahead log must reach, if it has lost its end.
 fn restore(
     vfs: &Arc<dyn Vfs>,
     data_dir: &DataDir,
@@ -550,9 +555,21 @@ fn restore(
     reader: Option<CheckpointReader>,
     wal: &WalReader,
     corrupt: &mut Corruption,
-) -> Result<State, StartError> {
+) -> Result<(State, Option<u64>), StartError> {
     let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
     let mut restored = load(vfs, &dir, start, reader)?;
+    let losses = lost_log::recorded(vfs.as_ref(), data_dir.member_dir()).map_err(storage)?;
+    if let Some(term) = lost_log::awaited_term(&losses, wal, restored.applied_term()) {
+        let problem = format!("{}: {}", data_dir.wal_dir().display(), lost_log::PROBLEM);
+        if corrupt.is_final {
+            return Err(damage::alone(problem).into());
+        }
+        // The revision log may have the only copy of the lost writes.
+        corrupt.found = Some(problem.into());
+        return Ok((restored, Some(term)));
+    }
+    // These no longer have an effect.
+    _ = lost_log::forget(vfs.as_ref(), data_dir.member_dir(), &losses);
     match verify::records(vfs, data_dir, start, &mut restored, wal, corrupt.member_id)? {
         Some(error) if error.is_corruption() && corrupt.is_final => return Err(damage::alone(error).into()),
         // The replay shows whether another voter can repair it.
@@ -563,7 +580,7 @@ fn restore(
             *log = RevLog::open(vfs.clone(), &dir, start.log, &log.manifest()).map_err(storage)?;
         }
     }
-    Ok(restored)
+    Ok((restored, None))
 }
 
 /// Loads the state from the checkpoint, or creates an empty state. Its revision log in `dir` must only be read.

@@ -9,6 +9,7 @@ mod base;
 mod later;
 mod log;
 mod outcomes;
+mod partial;
 mod source;
 mod unmatched;
 
@@ -28,6 +29,7 @@ use self::log::{Damage, Log};
 use self::outcomes::Outcomes;
 use self::source::Source;
 pub use self::source::is_member_directory;
+use crate::lost_log;
 use crate::replay::{Unannotated, each_logged};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -76,6 +78,13 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
     let mut corruption = Vec::from_iter(corruption);
     if let Ok(wal) = &mut source.wal {
         wal.skip_damage_through(state.applied_index());
+        let contents = &mut wal.contents;
+        // A quarantine's segments end with their last batch, and its applied index shows whether they are complete.
+        contents.lost.take_if(|_| source.applied.is_some());
+        if lost_log::awaited_term(&source.losses, &contents.reader, state.applied_term()).is_some() {
+            contents.lost.get_or_insert_with(|| lost_log::PROBLEM.to_owned());
+        }
+        corruption.extend(contents.lost.clone());
         match &wal.damage {
             Some(Damage::Corrected(error)) => problems.push(format!(
                 "{error}: one flipped bit was corrected; only the keys can be verified against the revision log"
@@ -107,13 +116,20 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
                 state.applied_index()
             )
         }));
-        if !is_ahead && !later_problems.is_empty() {
+        let mut omitted = Vec::new();
+        if !later_problems.is_empty() {
             later_problems.clear();
-            (later, dependents) = later::find(&source, state.store().revision(), true, &mut later_problems);
+            (omitted, dependents) = later::find(&source, state.store().revision(), true, &mut later_problems);
+            if !is_ahead {
+                later = std::mem::take(&mut omitted);
+            }
         }
         problems.append(&mut later_problems);
         later.retain(|record| record.revision.main > state.store().revision());
-        later::distrust_last(&mut later, is_ahead, &mut problems);
+        if is_ahead {
+            partial::omit_last(&source, &mut later, omitted, &mut problems);
+        }
+        partial::report(&source, has_base.then(|| state.store().revision()), &later, &mut problems);
         if !is_ahead {
             unmatched::name(&source, &state.view().map_err(text)?, state.applied_index(), &later, &mut problems);
         }
@@ -207,7 +223,7 @@ fn replay(
     let member_id = Metadata::decode(wal.metadata.clone()).map_err(text)?.node_id;
     let commit = HardState::decode(wal.state.clone().unwrap_or_default()).map_err(text)?.commit;
     let through = source.applied.unwrap_or(last);
-    let is_cut = matches!(log.damage, Some(Damage::Cut(_)));
+    let is_cut = matches!(log.damage, Some(Damage::Cut(_))) || wal.lost.is_some();
     // The lost batches may have replaced uncommitted entries, and a quarantine's records cannot show that.
     let last = if is_cut && source.applied.is_some() { last.min(commit.max(start)) } else { last };
     // A restore discards the salvaged members, so an addition with an unknown outcome must not stop the replay.
@@ -257,7 +273,7 @@ fn replay(
         return Err(format!("entry {index} reads a corrupt record").into());
     }
     // A wrong state may have other records than its entries produce.
-    let is_comparable = source.applied.is_none() && !source.is_fenced;
+    let is_comparable = source.applied.is_none() && (!source.is_fenced || wal.lost.is_some());
     if is_comparable
         && is_corrected
         && matches!(later::compare(source, later, state, start_revision)?, Agreement::Differs(_))

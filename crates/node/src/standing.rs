@@ -24,6 +24,7 @@ use cetera_state::member::Member;
 
 use crate::history::History;
 pub use crate::history::stop::{Cause, Stop};
+use crate::lost_log;
 
 /// How long a starting member waits for the next response from the backup store, or from a member that is reading it.
 pub const ARCHIVE_MS: u64 = 5_000;
@@ -132,6 +133,8 @@ pub(crate) struct Evidence {
     witness: Option<(u64, Epoch)>,
     /// The term of a leader that remembers a longer log for this member, or 0.
     pub(crate) reverted_term: u64,
+    /// The position that a log must reach to have every entry that this member has [lost](crate::lost_log).
+    after_loss: Position,
     /// The history of a member that dropped this one with `--force-new-cluster`.
     pub(crate) dropped_by: Option<History>,
     /// Whether a member of this history has entries that this one cannot have missed, being its only voter.
@@ -151,6 +154,15 @@ pub(crate) struct Evidence {
 impl Evidence {
     pub(crate) fn new(patience: Patience, recorded: Option<Stop>) -> Self {
         Self { patience, recorded: recorded.map(Arc::new), ..Self::default() }
+    }
+
+    pub(crate) fn after_loss(self, awaited_term: Option<u64>) -> Self {
+        Self { after_loss: Position(awaited_term.unwrap_or(0), 0), ..self }
+    }
+
+    /// Returns whether a log that ends in `last_term` has yet to regain the entries that this member has lost.
+    pub(crate) fn lacks_lost_entries(&self, last_term: u64) -> bool {
+        last_term < self.after_loss.0
     }
 
     /// Takes the stamp of an accepted message from a member.
@@ -192,7 +204,7 @@ impl Evidence {
         if is_injected(Bug::OlderLogElected) {
             return Position::default();
         }
-        self.committed.max(self.archived(own).map_or_else(|| self.relayed(), position))
+        self.committed.max(self.after_loss).max(self.archived(own).map_or_else(|| self.relayed(), position))
     }
 
     /// Returns what other members have found in the archive, if this one is starting and cannot read it.
@@ -315,6 +327,7 @@ fn outdated(evidence: &Evidence, own: &Own) -> Option<Stop> {
     }
     let newer = match evidence.archived(own).filter(|end| position(end) > own.last) {
         Some(end) => format!("backup timeline {} has revision {}", end.timeline, end.revision),
+        None if evidence.after_loss > own.last => lost_log::PROBLEM.to_owned(),
         None if evidence.relayed() == SUCCEEDED => "another member knows of a later restore or recovery".to_owned(),
         None if evidence.relayed() > own.last => format!("the backup archive has entry {}", evidence.relayed().1),
         None => format!("another member has applied entry {}", evidence.committed.1),

@@ -10,6 +10,11 @@ pub struct Revision {
 }
 
 impl Revision {
+    /// Returns whether `next` can be the change directly after this one.
+    pub fn is_followed_by(self, next: Self) -> bool {
+        next == Self::new(self.main, self.sub + 1) || next == Self::new(self.main.saturating_add(1), 0)
+    }
+
     pub const fn new(main: i64, sub: i64) -> Self {
         Self { main, sub }
     }

@@ -108,6 +108,8 @@ pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 /// Space at the end of each segment that is reserved for a seal and the batches written by `open`, so that a member can
 /// start over 60 times on a full disk.
 const OPEN_RESERVE_BYTES: u64 = 4096;
+/// The reserve of the shortest segment that any release allows.
+const OPEN_RESERVE_BYTES_MIN: u64 = 160;
 
 /// An entry of the Raft log.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -287,6 +289,8 @@ pub struct Wal {
     claimed: Position,
     data_end: Position,
     has_unsynced_seal: bool,
+    /// The segment that the last forward seal names, and whether that seal still needs a sync.
+    forward_seal: (u64, bool),
     /// Checksum of the last batch.
     last_crc: u32,
     /// Index of the last entry appended.
@@ -361,6 +365,7 @@ impl Wal {
             claimed: Position::default(),
             data_end: Position::default(),
             has_unsynced_seal: false,
+            forward_seal: (0, false),
             last_crc: first.crc(),
             last_index: 0,
             last_state: None,
@@ -398,13 +403,18 @@ impl Wal {
             last_index,
             state,
             torn,
+            mut lost,
+            successor,
             map,
         } = recover::read(&*vfs, dir, after, Access::ReadWrite, scope)?;
+        if let Some(error) = lost.take_if(|_| !matches!(scope, Scope::Remaining)) {
+            return Err(error);
+        }
         check_options(&options, &metadata);
         // Include the spares: releasing a segment with the same number would overwrite one.
         let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
         let next_sequence =
-            names.iter().filter_map(|name| segment::number_of(name)).max().unwrap_or(0).saturating_add(1);
+            names.iter().filter_map(|name| segment::number_of(name)).fold(successor, u64::max).saturating_add(1);
         let mut wal = Self {
             segments: chain.into(),
             vfs,
@@ -421,6 +431,7 @@ impl Wal {
             claimed: synced,
             data_end,
             has_unsynced_seal: false,
+            forward_seal: (0, false),
             last_crc: end_crc,
             last_index,
             last_state: state.clone(),
@@ -433,6 +444,9 @@ impl Wal {
         };
         wal.clean(strays)?;
         wal.rewrite_unclaimed(end)?;
+        if lost.is_some() {
+            wal.roll_over(BATCH_HEADER_BYTES)?;
+        }
         wal.open_epoch()?;
         Ok((wal, Recovered { metadata, state, torn }))
     }
@@ -647,12 +661,17 @@ impl Wal {
         if active.end + bytes + reserve <= active.len {
             return Ok(());
         }
+        self.roll_over(bytes + reserve)
+    }
+
+    /// Continues in a new segment that can take `bytes`.
+    fn roll_over(&mut self, bytes: u64) -> Result<(), WalError> {
         // Do the step that can fail recoverably before the sync, whose failure is fatal.
         let usual = self.options.segment_bytes;
-        let next = match self.next_segment(self.next_len(bytes + reserve, usual)) {
+        let next = match self.next_segment(self.next_len(bytes, usual)) {
             // A short segment lets the entries in flight commit, and the deletes behind them.
             Err(WalError::NoSpace) if self.ballast.free(&*self.vfs, &self.dir, usual) => {
-                self.next_segment(self.next_len(bytes + reserve, usual / 16))?
+                self.next_segment(self.next_len(bytes, usual / 16))?
             }
             next => next?,
         };

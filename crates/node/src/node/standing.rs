@@ -87,7 +87,13 @@ impl Node {
 
     /// Returns whether this member's standing lets it process a Raft message.
     pub(super) fn heeds(&mut self, message: &raftpb::Message, effects: &mut Effects) -> bool {
+        let has_lost = || self.evidence.lacks_lost_entries(self.group.last_term());
         match message.r#type() {
+            // The lost part of the log spanned more terms than the member has skipped.
+            MessageType::MsgHeartbeat if message.commit > self.group.last_index() && has_lost() => {
+                self.group.raise_term(message.term + 1);
+            }
+            MessageType::MsgPreVote | MessageType::MsgVote if has_lost() => return false,
             // Without `auto`, the group stops the member, because only an operator can replace it.
             MessageType::MsgHeartbeat
                 if self.config.joins.is_auto

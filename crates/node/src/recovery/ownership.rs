@@ -28,6 +28,7 @@ use prost::Message as _;
 
 use super::{StartError, damage};
 use crate::history::{History, HistoryFile};
+use crate::lost_log;
 
 /// Name of the file in `member` that identifies the log.
 pub const WAL_ID_FILE: &str = "wal-id";
@@ -163,6 +164,8 @@ pub(super) fn open(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, StartError
             .map_err(|error| failed(&wal_dir, &error))?;
         // A new log does not continue the old history either.
         HistoryFile::new(vfs.clone(), data_dir.member_dir()).remove().map_err(text)?;
+        let losses = lost_log::recorded(vfs.as_ref(), data_dir.member_dir()).map_err(text)?;
+        lost_log::forget(vfs.as_ref(), data_dir.member_dir(), &losses).map_err(text)?;
     }
     Ok(data_dir)
 }

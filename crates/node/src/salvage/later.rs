@@ -29,9 +29,13 @@ impl LaterRecord {
         read_record(segment.file.as_ref(), self.location, take).map_err(|error| failed(&segment.path, &error))
     }
 
+    pub(super) fn shares_segment(&self, other: &Self) -> bool {
+        self.segment == other.segment
+    }
+
     /// Returns whether `next` was appended directly after this record, so that no record between them can be lost.
     pub(super) fn adjoins(&self, next: &Self) -> bool {
-        self.segment == next.segment
+        self.shares_segment(next)
             && u64::from(self.location.offset) + self.location.stored_bytes() == u64::from(next.location.offset)
     }
 }
@@ -156,17 +160,4 @@ pub(super) fn compare(
     }
     let has_more = later.get(next).is_some_and(|record| record.revision.main == revision);
     Ok(outcome?.unwrap_or(if has_more { Agreement::Differs(revision) } else { Agreement::Same }))
-}
-
-/// Reports that the last revision of `later` may be incomplete, because no record marks the end of a transaction.
-/// `is_ahead` means that an intact write-ahead log lacks the revision, as after an interrupted apply. It is then removed
-/// if it has several records.
-pub(super) fn distrust_last(later: &mut Vec<LaterRecord>, is_ahead: bool, problems: &mut Vec<String>) {
-    let Some(Revision { main, sub }) = later.last().map(|record| record.revision) else { return };
-    if is_ahead && sub > 0 {
-        later.retain(|record| record.revision.main < main);
-        problems.push(format!("revision {main} is left out because the revision log may hold only part of it"));
-    } else {
-        problems.push(format!("revision {main} may be only part of a transaction or deletion"));
-    }
 }

@@ -13,6 +13,7 @@ use cetera_storage::vfs::{File, Lock, OverlayVfs, Vfs, list_if_present, read_fil
 use super::log::Log;
 use crate::evidence::{self, APPLIED_FILE};
 use crate::history;
+use crate::lost_log;
 use crate::recovery::ownership;
 
 type NamedFile = (String, Arc<dyn File>);
@@ -27,6 +28,8 @@ pub(super) struct Source {
     pub(super) applied: Option<u64>,
     /// Whether a stopped member had marked this state as wrong.
     pub(super) is_fenced: bool,
+    /// The member's records of a [lost end](lost_log) of its write-ahead log.
+    pub(super) losses: Vec<u64>,
     /// Whether etcd started the log.
     pub(super) is_from_etcd: bool,
     /// Whether this state is known to be the result of applying the log to an empty one.
@@ -96,6 +99,7 @@ impl Source {
             checkpoints,
             applied: None,
             is_fenced: evidence::marked(vfs, member).map_err(|error| failed(member, &error))?.contains(&log),
+            losses: lost_log::recorded(vfs, member).map_err(|error| failed(member, &error))?,
             is_from_etcd: history.is_from_etcd(),
             began_empty: log == 0 && history.origin == EMPTY_ORIGIN,
             lacks_restored_checkpoint: ownership::lacks_restored_checkpoint(vfs, member, history)?,
@@ -120,6 +124,7 @@ impl Source {
             wal: Log::read(vfs, dir),
             applied: String::from_utf8_lossy(&applied).trim().parse().ok(),
             is_fenced: false,
+            losses: Vec::new(),
             is_from_etcd: history::file::is_from_etcd(vfs, dir).map_err(|error| failed(dir, &error))?,
             began_empty: false,
             lacks_restored_checkpoint: false,

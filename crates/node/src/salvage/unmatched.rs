@@ -21,15 +21,18 @@ struct Key {
     /// The value comes from a later record whose put has not been seen yet.
     awaits_put: bool,
     lacks_put: bool,
+    /// The last logged put has another value, and follows lost entries, whose records make `surplus` too low.
+    differs_after_gap: bool,
     lacks_delete: bool,
 }
 
 impl Key {
-    fn put(&mut self, put: &PutRequest) {
+    fn put(&mut self, put: &PutRequest, is_after_gap: bool) {
         let matches = self.live.is_some_and(|(crc, lease)| {
             (put.ignore_value || crc == crc32c(&put.value)) && (put.ignore_lease || lease == put.lease)
         });
         self.surplus += 1;
+        self.differs_after_gap = is_after_gap && !matches;
         self.lacks_put = !(matches && std::mem::take(&mut self.awaits_put));
         self.lacks_delete &= !matches;
     }
@@ -45,8 +48,8 @@ pub(super) fn name(source: &Source, view: &View, applied: u64, later: &[LaterRec
             leased.entry(lease).or_default().push(name.clone());
         }
     }
-    let skipped = wal.each_write(applied + 1..=source.applied.unwrap_or(u64::MAX), &mut |write| match write {
-        Write::Put(put) => keys.entry(put.key.to_vec()).or_default().put(put),
+    let mut note = |write: Write<'_>, is_after_gap| match write {
+        Write::Put(put) => keys.entry(put.key.to_vec()).or_default().put(put, is_after_gap),
         Write::Delete { request, is_conditional } => {
             for (_, key) in keys.range_mut(request.key.to_vec()..).take_while(|(name, _)| covers(request, name)) {
                 key.lacks_put &= is_conditional;
@@ -58,12 +61,16 @@ pub(super) fn name(source: &Source, view: &View, applied: u64, later: &[LaterRec
                 keys.entry(name.clone()).or_default().lacks_delete = true;
             }
         }
-    });
+    };
+    let ((first, last), through) = (wal.contents.reader.range(), source.applied.unwrap_or(u64::MAX));
+    let gap = if first > applied + 1 { applied } else { last.max(applied) };
+    let mut skipped = wal.each_write(applied + 1..=gap.min(through), &mut |write| note(write, false));
+    skipped.extend(wal.each_write(gap + 1..=through, &mut |write| note(write, true)));
     for (first, last) in skipped {
         problems.push(format!("entries {first} to {last} cannot be decoded, so keys that lack them are not named"));
     }
     for (name, key) in &keys {
-        if key.lacks_delete || key.lacks_put && key.surplus > 0 {
+        if key.lacks_delete || key.lacks_put && (key.surplus > 0 || key.differs_after_gap) {
             let what = if key.lacks_delete { "deletion" } else { "write" };
             problems.push(format!("key \"{}\" may lack a {what} that could not be replayed", name.escape_ascii()));
         }

@@ -175,6 +175,10 @@ impl LogWriter {
         }
         let Appended { count, must_sync, error } = appended;
         let error = error.or_else(|| if must_sync { self.wal.sync().err() } else { None });
+        // A busy log may never be idle enough for `seal`. On a full disk, the next write tries again.
+        let error = error.or_else(|| {
+            must_sync.then(|| self.wal.seal_forward())?.err().filter(|error| !matches!(error, WalError::NoSpace))
+        });
         let is_waiting = error.is_none() && count < writes.len();
         self.is_disk_full |= is_waiting;
         space.is_waiting.store(is_waiting, Ordering::Release);

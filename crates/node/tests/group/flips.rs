@@ -3,6 +3,9 @@
 //! The member must serve exactly the acknowledged data or report the damage. In a cluster, it must then be repaired.
 //! Alone, a salvage must keep what another copy has, and name every key that it loses. `SEED` selects other bits.
 
+mod lost_end;
+mod transactions;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -112,6 +115,10 @@ impl Stopped {
 
     /// Salvages a disk, checks that each missing or outdated key is named, and returns their number.
     fn salvage(&self, disk: &MemoryVfs, what: &str) -> (usize, Salvaged) {
+        self.salvage_losing(disk, what, if self.cluster.compression { LOST_KEYS_MAX } else { 1 })
+    }
+
+    fn salvage_losing(&self, disk: &MemoryVfs, what: &str, lost_max: usize) -> (usize, Salvaged) {
         let salvaged = salvage(disk, Path::new("/data"), Options::default()).expect(what);
         let mut keys = Keys::new();
         for (tombstone, payload) in records(&salvaged) {
@@ -124,7 +131,7 @@ impl Stopped {
         for key in lost.iter().map(|key| key.escape_ascii()) {
             assert!(report.contains(&format!("key \"{key}\"")), "{what}: {key} is not named in: {report}");
         }
-        assert!(lost.len() <= if self.cluster.compression { LOST_KEYS_MAX } else { 1 }, "{what}: {report}");
+        assert!(lost.len() <= lost_max, "{what}: {report}");
         (lost.len(), salvaged)
     }
 }

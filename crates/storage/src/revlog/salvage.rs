@@ -130,10 +130,11 @@ fn walk(file: &dyn File, searches: bool, mut each: impl FnMut(Salvaged<'_>)) -> 
                     corruption.get_or_insert(at as u64);
                     if searches {
                         let corrected = record::corrected(rest);
-                        if let Some((revision, key)) = identify(corrected.as_deref().unwrap_or(rest)) {
-                            each(Salvaged::Undecodable { revision, key, offset: at as u64 });
-                        }
-                        next = at + corrected.map_or_else(|| search(rest, last), |it| stated_size(&it));
+                        next = at + corrected.as_ref().map_or_else(|| search(rest, last), |it| stated_size(it));
+                        let following =
+                            bytes.get(next..).filter(|it| record::is_intact(it)).map(|it| record::peek(it).1);
+                        let gap = &corrected.as_deref().unwrap_or(rest)[..next - at];
+                        name_skipped(gap, at as u64, last, following, &mut each);
                     } else if !bytes.get(next..).is_some_and(record::is_intact) {
                         break;
                     }
@@ -149,6 +150,36 @@ fn walk(file: &dyn File, searches: bool, mut each: impl FnMut(Salvaged<'_>)) -> 
     let next = &mut [0; RECORD_HEADER][..len.saturating_sub(at).min(RECORD_HEADER)];
     let is_end = file.read_exact(next, at as u64).is_ok() && next.iter().all(|byte| *byte == 0);
     Ok((!is_end).then_some(at as u64))
+}
+
+/// Names the records in `gap`, which lies at `offset` between the revisions `previous` and `following`, for as long as
+/// their lengths lead from one to the next.
+fn name_skipped(
+    gap: &[u8],
+    offset: u64,
+    mut previous: Revision,
+    following: Option<Revision>,
+    each: &mut impl FnMut(Salvaged<'_>),
+) {
+    let mut at = 0;
+    while let Some(rest) = gap.get(at..).filter(|rest| stated_size(rest) > RECORD_HEADER || at == 0) {
+        if let Some((stated, key)) = identify(rest) {
+            // A corrupt revision would hide the key behind that of another record, so its neighbors replace it.
+            previous = match following {
+                _ if previous < stated && following.is_none_or(|next| stated < next) => stated,
+                Some(next)
+                    if next.main <= previous.main.saturating_add(1)
+                        && (next.sub == 0 || next.main == previous.main) =>
+                {
+                    Revision::new(previous.main, previous.sub + 1)
+                }
+                Some(next) if previous == Revision::default() => Revision::new(next.main - i64::from(next.sub == 0), 0),
+                _ => Revision::new(previous.main.saturating_add(1), 0),
+            };
+            each(Salvaged::Undecodable { revision: previous, key, offset: offset + at as u64 });
+        }
+        at += stated_size(rest);
+    }
 }
 
 /// Returns the size of the record that starts `bytes`, according to its unverified header.

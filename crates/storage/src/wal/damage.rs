@@ -67,6 +67,19 @@ impl FlippedBit {
     }
 }
 
+impl Wal {
+    /// Works like [`Wal::open`], but continues a log whose end is [lost](WalContents::lost) in a new segment. The log
+    /// then looks intact, so the caller must first record the loss.
+    pub fn open_remaining(
+        vfs: Arc<dyn Vfs>,
+        dir: &Path,
+        options: WalOptions,
+        after: u64,
+    ) -> Result<(Self, Recovered), WalError> {
+        Self::open_in(Scope::Remaining, vfs, dir, options, after)
+    }
+}
+
 impl WalReader {
     /// Durably writes the bit that [`FlippedBit::open`] corrected, if any. No segment may be released meanwhile.
     pub fn save_correction(&self, vfs: &dyn Vfs) -> io::Result<()> {

@@ -138,3 +138,49 @@ fn a_segment_with_a_bit_corrected_in_memory_can_be_reused() {
         wal.release(index).unwrap();
     }
 }
+
+#[test]
+fn a_truncated_or_deleted_last_segment_is_reported_unless_it_lost_nothing() {
+    for is_sealed in [false, true] {
+        let (vfs, mut wal) = new_log();
+        fill(&mut wal, 1..=8);
+        let mut wal = (0..4).map(|_| reopen(&vfs)).reduce(|_, last| last).unwrap();
+        fill(&mut wal, 9..=9);
+        wal.reserve_next().unwrap();
+        if is_sealed {
+            wal.seal_synced().unwrap();
+        }
+        let Segment { path, end, .. } = wal.active();
+        let lens = [0, 20, 4095].into_iter().chain((4096..end + 300).step_by(19)).map(Some);
+        for len in lens.chain(is_sealed.then_some(None)) {
+            let disk = vfs.crash(0);
+            len.map_or_else(|| disk.remove(path), |len| disk.open(path)?.set_len(len)).unwrap();
+            match Wal::open(Arc::new(disk.clone()), dir(), options(), 0) {
+                Ok((wal, _)) => assert_eq!(wal.last_index(), 9, "{len:?}"),
+                Err(error) => assert!(matches!(error, WalError::Corrupt { file, .. } if file == *path), "{len:?}"),
+            }
+            let mut wal = Wal::open_remaining(Arc::new(disk.clone()), dir(), options(), 0).unwrap().0;
+            let next = wal.last_index() + 1;
+            fill(&mut wal, next..=10);
+            wal.seal_synced().unwrap();
+            assert_eq!(reopen(&disk.crash(0)).reader().read_after(0).unwrap().len(), 10, "{len:?}");
+        }
+    }
+}
+
+#[test]
+fn neither_a_used_up_reserve_nor_a_crash_looks_like_a_lost_end() {
+    let (vfs, mut wal) = new_log();
+    wal.append_synced(&batch([entry(1, 1, wal.remaining_bytes() as usize - 84)])).unwrap();
+    (0..8).for_each(|_| reopen(&vfs).seal_synced().unwrap());
+    for seed in 0..200 {
+        let (vfs, mut wal) = new_log();
+        fill(&mut wal, 1..=6);
+        vfs.crash_after(seed % 20);
+        _ = (7..=8).try_for_each(|index| {
+            wal.append(&batch([entry(index, 1, 500)]))?;
+            wal.seal_forward().and_then(|()| wal.seal_synced())
+        });
+        assert!(reopen(&vfs.crash(seed)).last_index() >= 6);
+    }
+}

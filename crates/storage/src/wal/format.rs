@@ -22,7 +22,7 @@ const FORMAT: u32 = 1;
 pub(crate) const SEGMENT_MAGIC: &[u8; 8] = b"cetera-w";
 const SEGMENT_FIXED_BYTES: usize = 40;
 /// Alignment of header lengths, so that no batch shares a page with a header.
-const HEADER_ALIGN: u64 = 4096;
+pub(super) const HEADER_ALIGN: u64 = 4096;
 const BATCH_MAGIC: &[u8; 4] = b"cwb1";
 const ENTRY_HEADER_BYTES: usize = 20;
 const RESTART_BYTES: usize = 8;

@@ -33,6 +33,8 @@ pub struct WalContents {
     pub end: (u64, u64),
     /// The entries.
     pub reader: WalReader,
+    /// Why [`Wal::open`] fails, if the last segment was truncated or deleted. [`WalReader::copy_to`] truncates too.
+    pub lost: Option<String>,
 }
 
 impl Wal {
@@ -75,8 +77,9 @@ impl Wal {
 
 impl WalContents {
     pub(super) fn read(vfs: &dyn Vfs, dir: &Path, scope: Scope<'_>) -> Result<Self, WalError> {
-        let Recovery { metadata, state, epoch, end, map, .. } =
+        let Recovery { metadata, state, epoch, end, map, lost, .. } =
             recover::read(vfs, dir, u64::MAX, Access::ReadOnly, scope)?;
-        Ok(Self { metadata, state, epoch, end: (end.sequence, end.offset), reader: WalReader::new(map) })
+        let lost = lost.map(|error| error.to_string());
+        Ok(Self { metadata, state, epoch, end: (end.sequence, end.offset), reader: WalReader::new(map), lost })
     }
 }

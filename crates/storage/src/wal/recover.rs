@@ -3,6 +3,9 @@
 //! Segments are read in sequence order, following the chain of batches for as long as each one continues the previous
 //! one. Where the chain ends, the rest of the file is searched for intact batches, only to collect their claims. The
 //! highest claim must lie within the chain; otherwise, synced data has been lost.
+//!
+//! Truncating or deleting the last segment removes its claims too. The length of the file reveals the former, and the
+//! forward seal of the previous segment the latter.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -10,16 +13,19 @@ use bytes::Bytes;
 use cetera_bugs::{Bug, is_injected};
 
 use super::{
-    MAX_SEGMENT_BYTES, TornTail, WalError,
+    MAX_SEGMENT_BYTES, OPEN_RESERVE_BYTES_MIN, TornTail, WalError,
     format::{
-        ALIGN, BATCH_HEADER_BYTES, Batch, FLAG_FIRST, FLAG_OPEN, HeaderFault, Position, SegmentHeader, header_bytes,
-        read_batch, read_batch_header,
+        ALIGN, BATCH_HEADER_BYTES, Batch, FLAG_FIRST, FLAG_OPEN, HEADER_ALIGN, HeaderFault, Position, SegmentHeader,
+        batch_bytes, header_bytes, read_batch, read_batch_header,
     },
     reader::Map,
     seal,
     segment::{self, Segment},
 };
 use crate::vfs::{File, Vfs};
+
+const TRUNCATED: &str = "the file has been truncated, so acknowledged writes may be missing";
+const DELETED: &str = "the file has been deleted, so acknowledged writes may be missing";
 
 pub(super) struct Recovery {
     pub(super) metadata: Bytes,
@@ -41,6 +47,10 @@ pub(super) struct Recovery {
     pub(super) last_index: u64,
     pub(super) state: Option<Bytes>,
     pub(super) torn: Option<TornTail>,
+    /// Set if the chain is valid, but the log once continued beyond it.
+    pub(super) lost: Option<WalError>,
+    /// The highest sequence number in a forward seal.
+    pub(super) successor: u64,
     /// The sparse index of the entries.
     pub(super) map: Map,
 }
@@ -56,6 +66,8 @@ pub(super) enum Access {
 #[derive(Clone, Copy)]
 pub(super) enum Scope<'a> {
     Whole,
+    /// The whole log, even if its end is lost.
+    Remaining,
     /// The whole log, with another file in place of the segment at this path.
     Replacing(&'a Path, &'a Arc<dyn File>),
     /// The batches before or after the damage at this position.
@@ -102,6 +114,9 @@ pub(super) fn read(
         let read = file.read_at(&mut data[..len.min(limit) as usize], 0).map_err(WalError::io("read", &path))?;
         reader.segment(Segment { sequence, path, file, len, end: 0, highest_index: 0 }, &data[..read])?;
     }
+    if matches!(scope, Scope::Before(_)) {
+        (reader.successor, reader.truncated) = (0, None);
+    }
     reader.finish(dir)
 }
 
@@ -127,6 +142,9 @@ struct Reader {
     map: Map,
     /// The highest claim per segment.
     claims: BTreeMap<u64, u64>,
+    successor: u64,
+    /// The first truncation in the chain's last segment or a later file.
+    truncated: Option<WalError>,
     max_epoch: u32,
     state: Option<Bytes>,
     /// Partial writes after the end of the chain's last segment and in later files.
@@ -153,6 +171,11 @@ impl Cursor {
 
 impl Reader {
     fn segment(&mut self, mut found: Segment, data: &[u8]) -> Result<(), WalError> {
+        if found.len < HEADER_ALIGN {
+            self.truncated.get_or_insert_with(|| corrupt(&found.path, 0, TRUNCATED));
+            self.strays.push(found);
+            return Ok(());
+        }
         let header = SegmentHeader::decode(data).map_err(|fault| match fault {
             HeaderFault::Bad => corrupt(&found.path, 0, "invalid segment header"),
             HeaderFault::Newer(format) => WalError::NewerFormat { file: found.path.clone(), format },
@@ -176,6 +199,7 @@ impl Reader {
         };
         let Some(first) = first else {
             self.search(&found, data, salt, 0);
+            self.truncated = self.truncated.take().or_else(|| self.truncation(&found, data));
             self.strays.push(found);
             return Ok(());
         };
@@ -198,8 +222,25 @@ impl Reader {
         self.torn.clear();
         let epoch = self.cursor.map_or(0, |cursor| cursor.epoch);
         self.search(&found, data, salt, epoch);
+        self.truncated = self.truncation(&found, data);
         self.chain.push(found);
         Ok(())
+    }
+
+    /// Checks whether the file ends where no writer would end it: in a batch, or without the reserve after its data.
+    /// A crash cannot cause that, because a segment's length is durable before it gets its name, and never changes.
+    fn truncation(&self, found: &Segment, data: &[u8]) -> Option<WalError> {
+        let (rest, left) = (data.get(found.end as usize..)?, found.len - found.end);
+        let is_next = read_batch_header(rest).is_some_and(|header| {
+            (header.sequence, u64::from(header.offset)) == (found.sequence, found.end)
+                && self.cursor.is_none_or(|cursor| cursor.crc == header.previous_crc)
+        });
+        let data_end = if self.data_end.sequence == found.sequence { self.data_end.offset } else { HEADER_ALIGN };
+        let is_truncated = is_next && batch_bytes(rest) > Some(left)
+            || found.len < data_end + OPEN_RESERVE_BYTES_MIN
+            // The empty batches of many starts can fill the reserve, but the file then still ends with a whole sector.
+            || left < BATCH_HEADER_BYTES && !found.len.is_multiple_of(512);
+        is_truncated.then(|| corrupt(&found.path, found.end, TRUNCATED))
     }
 
     /// Links a segment that has a first batch to the chain read so far.
@@ -283,6 +324,10 @@ impl Reader {
 
     fn claim(&mut self, batch: &Batch<'_>) {
         let claim = batch.header.synced;
+        if claim.sequence > batch.header.sequence {
+            self.successor = self.successor.max(claim.sequence);
+            return;
+        }
         let highest = self.claims.entry(claim.sequence).or_default();
         *highest = claim.offset.max(*highest);
         self.max_epoch = self.max_epoch.max(batch.header.epoch);
@@ -312,7 +357,10 @@ impl Reader {
         }
     }
 
-    fn finish(self, dir: &Path) -> Result<Recovery, WalError> {
+    fn finish(mut self, dir: &Path) -> Result<Recovery, WalError> {
+        if let Some(error) = self.truncated.take_if(|_| self.chain.is_empty()) {
+            return Err(error);
+        }
         let Some((salt, metadata)) = self.identity else {
             return Err(WalError::Io {
                 doing: "find a log in",
@@ -324,7 +372,7 @@ impl Reader {
             let (file, offset) = self.strays.first().map_or((dir, 0), |stray| (&stray.path, stray.end));
             return Err(corrupt(file, offset, "the first batch is corrupt or missing"));
         };
-        let (sequence, offset) = self.claims.last_key_value().expect("a batch was read, and each has a claim");
+        let (sequence, offset) = self.claims.last_key_value().unwrap_or((&0, &0));
         let synced = Position { sequence: *sequence, offset: *offset };
         let synced = if is_injected(Bug::DamageSkipped) { synced.min(cursor.at) } else { synced };
         if synced > cursor.at {
@@ -336,6 +384,13 @@ impl Reader {
                 _ => (&last.path, cursor.at.offset),
             };
             return Err(corrupt(file, offset, "previously synced data is corrupt or missing"));
+        }
+        let mut lost = self.truncated;
+        if lost.is_none() && self.successor > cursor.at.sequence {
+            if let Some(stray) = self.strays.iter().find(|stray| stray.sequence == self.successor) {
+                return Err(corrupt(&stray.path, stray.end, "previously synced data is corrupt or missing"));
+            }
+            lost = Some(corrupt(&dir.join(segment::segment_name(self.successor)), 0, DELETED));
         }
         // Each open increments the epoch, so a real log never reaches the maximum.
         if self.max_epoch == u32::MAX {
@@ -358,6 +413,8 @@ impl Reader {
             last_index: cursor.last_index,
             state: self.state,
             torn: self.torn.into_iter().next(),
+            lost,
+            successor: self.successor,
             map: self.map,
             chain: self.chain,
             strays: self.strays,

@@ -81,7 +81,7 @@ pub(super) fn is_ours(name: &str) -> bool {
     is_temporary(name) || is_spare(name) || sequence_of(name).is_some()
 }
 
-fn segment_name(sequence: u64) -> String {
+pub(super) fn segment_name(sequence: u64) -> String {
     format!("{sequence:016x}.wal")
 }
 

@@ -492,8 +492,7 @@ fn corruption_of_synced_data_fails_the_open_and_reports_its_location() {
         assert!(matches!(open(&disk, 0), Err(WalError::Corrupt { .. })));
         let disk = vfs.crash(0);
         disk.open(path).unwrap().set_len(end - 1).unwrap();
-        let cut = open(&disk, 0);
-        assert!(path == &wal.active().path || matches!(cut, Err(WalError::Corrupt { .. })));
+        assert!(matches!(open(&disk, 0), Err(WalError::Corrupt { .. })));
     }
 }
 
