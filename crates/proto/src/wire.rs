@@ -23,24 +23,36 @@ pub fn put_varint(out: &mut impl BufMut, mut value: u64) {
 /// longer than ten bytes.
 #[inline]
 pub fn take_varint(input: &mut &[u8]) -> Option<u64> {
+    let value;
+    (value, *input) = match *input {
+        [only @ ..0x80, rest @ ..] => (u64::from(*only), rest),
+        [low, high @ ..0x80, rest @ ..] => (u64::from(*high) << 7 | u64::from(low & 0x7f), rest),
+        longer => split_varint(longer)?,
+    };
+    Some(value)
+}
+
+fn split_varint(input: &[u8]) -> Option<(u64, &[u8])> {
     let mut value = 0u64;
-    for (at, &byte) in input.iter().enumerate().take(10) {
+    for at in 0..10 {
+        let byte = *input.get(at)?;
         value |= u64::from(byte & 0x7f) << (7 * at);
         if byte < 0x80 {
-            *input = &input[at + 1..];
-            return Some(value);
+            return Some((value, &input[at + 1..]));
         }
     }
     None
 }
 
 /// Returns the one-byte key of an integer field. `number` must be below 16.
+#[inline]
 pub const fn int_key(number: u8) -> u8 {
     assert!(0 < number && number < 16, "the field number must be from 1 to 15 to fit a one-byte key");
     number << 3
 }
 
 /// Returns the one-byte key of a length-delimited field (bytes, string or message). `number` must be below 16.
+#[inline]
 pub const fn bytes_key(number: u8) -> u8 {
     int_key(number) | 2
 }

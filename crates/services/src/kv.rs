@@ -8,7 +8,7 @@ mod txn;
 
 use bytes::Bytes;
 use cetera_node::event::{Event, Reply};
-use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
+use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest};
 use cetera_proto::services::MethodId;
 use cetera_proto::wire::raft_request;
 use cetera_state::{Applied, ApplyError, quota, validate};
@@ -23,7 +23,7 @@ use crate::fair::FairQueue;
 use crate::limits;
 use crate::responses::{Producer, Responses};
 use crate::service::{CallResult, Service};
-use crate::status::unimplemented;
+use crate::status::{malformed, unimplemented};
 use crate::throttle::Request;
 use crate::transport::{CallId, JobOutput, Status};
 
@@ -191,7 +191,7 @@ type Served = Result<Option<Box<Producer>>, Status>;
 
 /// Handles Put (KV-13 to KV-16, Q-1).
 fn put<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> CallResult {
-    let request: PutRequest = decode(body.clone())?;
+    let request = cetera_state::decode_put(&body).map_err(|error| malformed(&error))?;
     cx.meter.touch(call.id, &request.key, request.key.len() + request.value.len(), request.lease != 0);
     cx.throttle(call, Request::Put)?;
     if let Some(result) = cx.reject_growth(call, quota::put(&request)) {

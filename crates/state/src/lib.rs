@@ -25,6 +25,7 @@ pub mod checkpoint;
 mod epochs;
 mod error;
 mod export;
+mod fields;
 mod flags;
 mod hash;
 pub mod id;
@@ -53,6 +54,7 @@ pub use self::{
     flags::EtcdFlags,
     kv::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, predict_branch, range_query, read_txn},
     request::etcd::{EntryClass, classify, protect_ranges},
+    request::plain::{decode_put, decode_range, decode_txn},
     response::{Body, Deferred, EncodeError, Encoder, Outline},
     state::{EMPTY_ORIGIN, State, StateHash, StateLimits},
     weight::footprint::{Footprint, request_id},

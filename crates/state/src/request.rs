@@ -3,6 +3,7 @@
 
 pub(crate) mod etcd;
 mod lenient;
+pub(crate) mod plain;
 mod v2;
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use prost::Message;
 
 use crate::auth::AuthRequest;
 use crate::error::Fatal;
-use crate::wire::{Field, next_field};
+use crate::fields::{Field, fields};
 
 /// A log entry's payload.
 pub(crate) struct Entry {
@@ -52,16 +53,14 @@ pub(crate) enum Request {
 /// Decodes an entry. An unknown request is fatal, because skipping it would diverge from the members that apply it.
 pub(crate) fn decode(index: u64, data: &Bytes) -> Result<Entry, Fatal> {
     let malformed = |error: prost::DecodeError| Fatal::Malformed { index, what: error.to_string() };
-    let mut input = data.clone();
+    let mut input = fields(data);
     let mut id = 0;
     let mut header = RequestHeader::default();
-    let mut found: Option<(u32, Bytes)> = None;
-    while let Some((number, field)) = next_field(&mut input).map_err(|what| Fatal::Malformed { index, what })? {
-        match (number, field) {
+    let mut found = None;
+    for field in input.by_ref() {
+        match field {
             (raft_request::ID, Field::Int(value)) => id = value,
-            (raft_request::HEADER, Field::Message(bytes)) => {
-                header = RequestHeader::decode(bytes).map_err(malformed)?
-            }
+            (raft_request::HEADER, Field::Message(bytes)) => header = plain::decode(data, bytes).map_err(malformed)?,
             (number, Field::Message(bytes)) => {
                 if let Some((first, _)) = found {
                     let what = format!("requests {first} and {number} in one entry");
@@ -72,15 +71,27 @@ pub(crate) fn decode(index: u64, data: &Bytes) -> Result<Entry, Fatal> {
             (number, _) => return Err(Fatal::UnknownRequest { index, field: number }),
         }
     }
+    if !input.rest.is_empty() {
+        let what = format!("the field at byte {} is truncated or invalid", data.len() - input.rest.len());
+        return Err(Fatal::Malformed { index, what });
+    }
     let Some((number, bytes)) = found else {
         return Err(Fatal::Malformed { index, what: "it contains no request".into() });
     };
     let request_id = if id != 0 { id } else { header.id };
-    let request = match decode_request(number, bytes).map_err(malformed)? {
-        None => AuthRequest::read(InternalRaftRequest::decode(data.clone()).map_err(malformed)?).map(Request::Auth),
-        request => request,
+    let request = match number {
+        raft_request::PUT => Request::Put(plain::decode(data, bytes).map_err(malformed)?),
+        raft_request::TXN => Request::Txn(plain::decode(data, bytes).map_err(malformed)?),
+        _ => {
+            let request = match decode_request(number, data.slice_ref(bytes)).map_err(malformed)? {
+                None => {
+                    AuthRequest::read(InternalRaftRequest::decode(data.clone()).map_err(malformed)?).map(Request::Auth)
+                }
+                request => request,
+            };
+            request.ok_or(Fatal::UnknownRequest { index, field: number })?
+        }
     };
-    let request = request.ok_or(Fatal::UnknownRequest { index, field: number })?;
     Ok(Entry { request_id, header, request })
 }
 

@@ -9,8 +9,8 @@ use cetera_proto::etcdserverpb::{
 };
 use cetera_proto::wire::raft_request::{COMPACTION, DELETE_RANGE, LEASE_REVOKE, PUT, TXN};
 use prost::Message;
-use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
+use crate::fields::{Field, fields, messages};
 use crate::kv::reads_pairs;
 use crate::state::State;
 
@@ -89,19 +89,19 @@ impl State {
     fn deciding_records(&self, entry: &[u8], compared_max: usize) -> Option<Vec<Location>> {
         let mut needed = Vec::new();
         let (number, request) = messages(entry).find(|(number, _)| [PUT, TXN].contains(number))?;
-        let mut txns = Vec::new();
+        let (mut txn, mut nested) = (None, Vec::new());
         if number == PUT {
             self.read_by_put(request, &mut needed)
         } else {
-            txns.push(request)
+            txn = Some(request)
         }
-        while let Some(txn) = txns.pop() {
+        while let Some(txn) = txn.take().or_else(|| nested.pop()) {
             for (number, field) in messages(txn) {
                 if BRANCHES.contains(&number) {
                     for (number, request) in messages(field) {
                         match number {
                             OP_PUT => self.read_by_put(request, &mut needed),
-                            OP_TXN => txns.push(request),
+                            OP_TXN => nested.push(request),
                             _ => {}
                         }
                     }
@@ -128,13 +128,13 @@ impl State {
 
     fn deletions_of_txn(&self, request: &[u8]) -> u64 {
         let mut deletions = 0;
-        let mut txns = vec![request];
-        while let Some(txn) = txns.pop() {
+        let (mut txn, mut nested) = (Some(request), Vec::new());
+        while let Some(txn) = txn.take().or_else(|| nested.pop()) {
             let ops = messages(txn).filter(|(number, _)| BRANCHES.contains(number)).flat_map(|(_, op)| messages(op));
             for (number, request) in ops {
                 match number {
                     OP_DELETE_RANGE => deletions += self.deletions_of_range(request),
-                    OP_TXN => txns.push(request),
+                    OP_TXN => nested.push(request),
                     _ => {}
                 }
             }
@@ -145,38 +145,4 @@ impl State {
     fn deletions_of_range(&self, request: &[u8]) -> u64 {
         DeleteRangeRequest::decode(request).map_or(0, |it| self.store.key_count(&it.key, &it.range_end))
     }
-}
-
-enum Field<'a> {
-    Int(u64),
-    Message(&'a [u8]),
-    Other,
-}
-
-/// Iterates over the fields of a message with their numbers, stopping at the first decoding error. It runs for every
-/// entry, so it borrows instead of decoding.
-fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, Field<'_>)> {
-    std::iter::from_fn(move || {
-        if message.is_empty() {
-            return None;
-        }
-        let (number, wire_type) = decode_key(&mut message).ok()?;
-        let field = match wire_type {
-            WireType::Varint => Field::Int(decode_varint(&mut message).ok()?),
-            WireType::LengthDelimited => {
-                let len = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
-                Field::Message(message.split_off(..len)?)
-            }
-            other => skip_field(other, number, &mut message, DecodeContext::default()).ok().map(|()| Field::Other)?,
-        };
-        Some((number, field))
-    })
-}
-
-/// Iterates over the length-delimited fields.
-fn messages(message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
-    fields(message).filter_map(|(number, field)| match field {
-        Field::Message(bytes) => Some((number, bytes)),
-        Field::Int(_) | Field::Other => None,
-    })
 }

@@ -14,10 +14,10 @@ use crate::access::NodeAccess;
 use crate::caller::Caller;
 use crate::calls::Call;
 use crate::calls::wait::kv::Read;
-use crate::context::{Context, decode, decode_of_stream};
+use crate::context::{Context, decode_of_stream};
 use crate::responses::Producer;
 use crate::service::CallResult;
-use crate::status::{Code, Error, other};
+use crate::status::{Code, Error, malformed, other};
 use crate::throttle::Request;
 use crate::transport::CallId;
 
@@ -27,7 +27,7 @@ pub(super) const HEALTH_KEY: &[u8] = b"health";
 impl Kv {
     /// Handles Range (KV-1 to KV-10).
     pub(super) fn range<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> CallResult {
-        let request: RangeRequest = decode(body)?;
+        let request = cetera_state::decode_range(&body).map_err(|error| malformed(&error))?;
         cx.meter.touch(call.id, &request.key, 0, false);
         cx.throttle(&call, Request::Range(&request))?;
         // A learner does not take part in read confirmation (G-10).

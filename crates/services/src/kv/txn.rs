@@ -13,10 +13,10 @@ use crate::access::NodeAccess;
 use crate::caller::Caller;
 use crate::calls::Call;
 use crate::calls::wait::kv::Read;
-use crate::context::{Context, decode};
+use crate::context::Context;
 use crate::responses::Producer;
 use crate::service::CallResult;
-use crate::status::{Code, other};
+use crate::status::{Code, malformed, other};
 use crate::throttle;
 use crate::transport::{CallId, Status};
 
@@ -31,7 +31,7 @@ impl Kv {
         {
             return result;
         }
-        let mut request: TxnRequest = decode(body.clone())?;
+        let mut request = cetera_state::decode_txn(&body).map_err(|error| malformed(&error))?;
         let is_read_only = cetera_state::is_read_only(&request);
         cx.meter.touch_txn(call.id, &request);
         cx.throttle(&call, throttle::Request::Txn(&request))?;

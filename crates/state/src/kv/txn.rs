@@ -15,6 +15,9 @@ use crate::error::Failure;
 use crate::response::Builder;
 use crate::wire;
 
+/// Enough for the response to one put or delete.
+const SMALL_RESPONSE_BYTES: usize = 32;
+
 /// `TxnResponse.succeeded`.
 pub(super) const SUCCEEDED: u32 = 2;
 /// `TxnResponse.responses`.
@@ -41,6 +44,7 @@ pub(crate) fn apply(
         spending = writes.check(&w)?;
     }
     let mut out = Builder::new(w.inline_bytes);
+    out.bytes.reserve(SMALL_RESPONSE_BYTES);
     let result = execute(&mut w, request, &mut path.iter().copied(), &mut out);
     spending.record(&mut w);
     let (revision, ()) = w.finish(result, events)?;

@@ -25,7 +25,11 @@ struct Changes<'a> {
 }
 
 pub(super) fn check(ops: &[RequestOp]) -> Result<(), ApplyError> {
-    collect(ops).map(drop)
+    match ops {
+        [] => Ok(()),
+        [only] if !matches!(only.request, Some(Request::RequestTxn(_))) => Ok(()),
+        _ => collect(ops).map(drop),
+    }
 }
 
 fn collect(ops: &[RequestOp]) -> Result<Changes<'_>, ApplyError> {

@@ -2,7 +2,8 @@
 
 use cetera_proto::wire::raft_request::{DELETE_RANGE, HEADER, LEASE_GRANT, PUT, TXN};
 
-use super::{BRANCHES, Field, OP_DELETE_RANGE, OP_PUT, OP_TXN, fields, messages};
+use super::{BRANCHES, OP_DELETE_RANGE, OP_PUT, OP_TXN};
+use crate::fields::{Field, fields, messages};
 use crate::lease::NO_LEASE;
 use crate::quota;
 use crate::state::State;
