@@ -177,7 +177,9 @@ impl Frontend {
         let (body, elements) = inspect_request(method, body);
         let bytes = decoded_bytes(method, body.len(), elements);
         let fits = open.affords(bytes);
-        inner.queue_charges.extend(open.received(body.len(), if fits { bytes } else { 0 }));
+        if let Some(charge) = open.received(body.len(), if fits { bytes } else { 0 }) {
+            inner.queue_charges.push(charge);
+        }
         if let Some(record) = &mut open.record {
             let kept = self.observer.request(method, record, &body, fits);
             open.keep(kept);
@@ -403,7 +405,7 @@ impl Frontend {
                     let Some(open) = inner.calls.get(call) else { continue };
                     self.handled(open, &status, *now.get_or_insert_with(Instant::now));
                     if open.finish(status) == Sent::Gone {
-                        inner.calls.remove(call);
+                        inner.calls.discard(call);
                     }
                 }
                 Outbound::Refused { status, .. } => {
@@ -486,7 +488,7 @@ impl Inner {
             if open.method.kind != Kind::Unary {
                 self.push(Inbound::Cancel { call });
             }
-            self.calls.remove(call);
+            self.calls.discard(call);
             return;
         }
         frontend.counters.sent(open.method, messages, bytes);
@@ -527,7 +529,7 @@ impl Inner {
             Sent::OverBudget => backlog.over.push(call),
             Sent::Gone => {
                 frontend.handled(open, &other(Code::Canceled, String::new()), Instant::now());
-                self.calls.remove(call);
+                self.calls.discard(call);
                 self.push(Inbound::Cancel { call });
             }
         }

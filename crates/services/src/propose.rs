@@ -147,7 +147,8 @@ impl<N: NodeAccess> Context<N> {
     /// Builds the response to an applied write by prepending a header to its body.
     pub(crate) fn applied(&mut self, applied: Applied) -> Vec<Bytes> {
         let revision = if applied.revision == 0 { self.published.view.revision() } else { applied.revision };
-        let header = self.headers.shared(revision);
+        self.headers.put(revision, &mut self.arena);
+        let header = self.arena.split().freeze();
         if applied.body.is_empty() { vec![header] } else { vec![header, applied.body] }
     }
 

@@ -63,6 +63,23 @@ enum Role {
     Regular,
 }
 
+#[derive(Default)]
+struct Roles(u8);
+
+impl Roles {
+    fn insert(&mut self, role: Role) {
+        self.0 |= 1 << role as u8;
+    }
+
+    fn contains(&self, role: Role) -> bool {
+        self.0 & (1 << role as u8) != 0
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0 == 0
+    }
+}
+
 /// A header block that violates HPACK or is too large.
 #[derive(Debug)]
 pub(super) struct Malformed;
@@ -73,22 +90,27 @@ impl Headers {
         let bytes_max = (block.len() + GROWTH_BYTES_MAX).min(HEADER_LIST_BYTES_MAX as usize);
         let mut out = self.is_rewriting.then(Vec::new);
         let mut fields = Fields::new(block);
-        let (mut has_fields, mut has_pseudo, mut has_scheme) = (false, false, false);
+        let mut seen = Roles::default();
         self.field_count = 0;
-        while !fields.rest.is_empty() {
+        while let [first, rest @ ..] = fields.rest {
             self.field_count += 1;
+            if out.is_none()
+                && let Some(role) = self.role_of_byte(*first)
+            {
+                seen.insert(role);
+                fields.rest = rest;
+                continue;
+            }
             let before = &block[..block.len() - fields.rest.len()];
             let field = fields.field().ok_or(Malformed)?;
             let role = self.role_of(field)?;
-            has_pseudo |= matches!(role, Some(Role::Authority | Role::Scheme | Role::OtherPseudo));
-            has_scheme |= role == Some(Role::Scheme);
             let correction = role.and_then(|role| correction(role, field));
             // `h2` accepts a new table size only at the start of a block.
-            if correction.is_some() || fields.has_long_integer || role.is_none() && has_fields {
+            if correction.is_some() || fields.has_long_integer || role.is_none() && !seen.is_empty() {
                 out.get_or_insert_with(|| before.to_vec());
             }
             if let Some(role) = role {
-                has_fields = true;
+                seen.insert(role);
                 self.apply(field, role, correction, out.as_mut());
             }
             if out.as_ref().is_some_and(|out| out.len() > bytes_max) {
@@ -97,7 +119,7 @@ impl Headers {
         }
         self.is_rewriting = out.is_some();
         // Trailers have no pseudo-headers.
-        if has_pseudo && !has_scheme {
+        if !seen.contains(Role::Scheme) && (seen.contains(Role::Authority) || seen.contains(Role::OtherPseudo)) {
             let out = out.get_or_insert_with(|| block.to_vec());
             let mut fields = Fields::new(out);
             let mut start = 0;
@@ -107,6 +129,16 @@ impl Headers {
             out.insert(start, SCHEME_HTTP);
         }
         Ok(out)
+    }
+
+    /// Returns the role of a field that takes only this byte and needs no correction, as most fields do.
+    fn role_of_byte(&self, byte: u8) -> Option<Role> {
+        let role = match usize::from(byte.checked_sub(0x80)?) {
+            0 | AUTHORITY | 0x7f => return None,
+            index @ 2..=STATIC_ENTRIES => Role::of_static(index),
+            index => self.table.get(index - STATIC_ENTRIES - 1)?.role,
+        };
+        (role != Role::Unwanted).then_some(role)
     }
 
     /// Returns `None` for a new table size, which is not a header.

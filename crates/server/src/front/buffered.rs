@@ -42,6 +42,9 @@ struct Inner<T> {
     normalizer: Normalizer,
     has_read: bool,
     is_paused: bool,
+    /// Whether a read in this turn was pending, and so will wake the task. `h2` tries again for each stream that it
+    /// returns. `None` during the handshake, which has no turns.
+    is_drained: Option<bool>,
     received: Scanner,
     sent_frames: Scanner,
 }
@@ -56,6 +59,7 @@ pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
         normalizer: Normalizer::default(),
         has_read: false,
         is_paused: false,
+        is_drained: None,
         received: Scanner::for_client(),
         sent_frames: Scanner::for_server(),
     }));
@@ -66,6 +70,7 @@ impl<T: AsyncWrite + Unpin> Gathered<T> {
     pub(crate) fn begin_turn(&self) {
         let mut inner = self.0.borrow_mut();
         inner.sent_in_turn = 0;
+        inner.is_drained = Some(false);
         inner.normalizer.begin_turn();
     }
 
@@ -171,11 +176,12 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
 impl<T: AsyncRead + Unpin> AsyncRead for Buffered<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let inner = &mut *self.0.borrow_mut();
-        if inner.is_paused {
+        if inner.is_paused || inner.is_drained == Some(true) {
             return Poll::Pending;
         }
         let before = buf.filled().len();
         let read = inner.normalizer.poll_read(&mut inner.io, cx, buf);
+        inner.is_drained = inner.is_drained.map(|_| read.is_pending());
         inner.has_read |= buf.filled().len() > before;
         inner.received.scan(&buf.filled()[before..]);
         read

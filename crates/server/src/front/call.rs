@@ -3,6 +3,7 @@
 mod queue;
 
 use std::rc::Rc;
+use std::sync::LazyLock;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
@@ -33,7 +34,10 @@ pub(crate) const CONNECTION_SHARE_BYTES: usize = 256 << 10;
 const REJECTED_BYTES_MIN: usize = 4 << 10;
 /// A request that needs no more than this when decoded has been admitted with its call.
 const UNCHECKED_BYTES_MAX: usize = 8 << 10;
-const GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
+
+/// The headers and trailers of a successful call. Cloning a map is cheaper than filling one.
+static HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| map_of(CONTENT_TYPE, "application/grpc"));
+static OK_TRAILERS: LazyLock<HeaderMap> = LazyLock::new(|| map_of(GRPC_STATUS, "0"));
 
 pub(crate) struct Call {
     pub(crate) method: &'static Method,
@@ -369,19 +373,18 @@ fn has_capacity(stream: &mut SendStream<Payload>, len: usize) -> bool {
     stream.capacity() >= len
 }
 
+fn map_of(name: HeaderName, value: &'static str) -> HeaderMap {
+    HeaderMap::from_iter([(name, HeaderValue::from_static(value))])
+}
+
 fn head() -> Response<()> {
     let mut response = Response::new(());
-    // An empty map would allocate room for six headers.
-    *response.headers_mut() = HeaderMap::with_capacity(1);
-    response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+    *response.headers_mut() = HEADERS.clone();
     response
 }
 
 fn put_status(status: &Status, headers: &mut HeaderMap) {
-    headers.insert(
-        GRPC_STATUS,
-        if status.code == 0 { HeaderValue::from_static("0") } else { HeaderValue::from(status.code) },
-    );
+    headers.insert(GRPC_STATUS, HeaderValue::from(status.code));
     if !status.message.is_empty() {
         let text =
             HeaderValue::try_from(percent_encode(&status.message)).expect("percent-encoded text is a header value");
@@ -390,8 +393,10 @@ fn put_status(status: &Status, headers: &mut HeaderMap) {
 }
 
 fn trailers(status: &Status) -> HeaderMap {
-    let mut headers = HeaderMap::with_capacity(1);
-    put_status(status, &mut headers);
+    let mut headers = OK_TRAILERS.clone();
+    if status.code != 0 || !status.message.is_empty() {
+        put_status(status, &mut headers);
+    }
     headers
 }
 
@@ -443,12 +448,24 @@ impl Calls {
 
     /// Removes a call and wakes its companion so that it exits.
     pub(crate) fn remove(&mut self, id: CallId) -> Option<Call> {
+        self.release(id)?.take()
+    }
+
+    /// Works like [`Calls::remove`], but drops the call without moving it.
+    pub(crate) fn discard(&mut self, id: CallId) {
+        if let Some(entry) = self.release(id) {
+            *entry = None;
+        }
+    }
+
+    /// Frees the slot of a call, which the caller must empty.
+    fn release(&mut self, id: CallId) -> Option<&mut Option<Call>> {
         let slot = id.0 as u32;
         let (uses, entry) = self.slots.get_mut(slot as usize)?;
         if u64::from(*uses) != id.0 >> 32 {
             return None;
         }
-        let mut call = entry.take()?;
+        let call = entry.as_mut()?;
         self.open -= 1;
         // Retire a slot whose counter is exhausted.
         *uses += 1;
@@ -458,7 +475,7 @@ impl Calls {
         if let Some(companion) = call.companion.take() {
             companion.wake();
         }
-        Some(call)
+        Some(entry)
     }
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (CallId, &mut Call)> {

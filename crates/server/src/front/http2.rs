@@ -249,10 +249,9 @@ fn accept(
     // Fast path: a unary request usually arrives together with its headers.
     let mut first = None;
     let mut early = Vec::new();
-    let mut end = body.is_end_stream();
+    let mut end = false;
     let mut failed = None;
     if method.kind != Kind::Bidi
-        && !end
         && let Poll::Ready(Some(Ok(chunk))) = body.poll_data(cx)
     {
         let _ = body.flow_control().release_capacity(chunk.len());

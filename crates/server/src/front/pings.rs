@@ -25,7 +25,6 @@ pub(crate) const GOAWAY: &[u8] = b"\x00\x00\x16\x07\x00\x00\x00\x00\x00\x7f\xff\
 /// Counts matching frames in one direction of a connection, and lists the streams that a client resets.
 #[derive(Debug)]
 pub(crate) struct Scanner {
-    counts: fn(kind: u8, flags: u8) -> bool,
     /// Bytes until the next frame header.
     skip: usize,
     header: [u8; HEADER_BYTES],
@@ -37,55 +36,53 @@ pub(crate) struct Scanner {
 }
 
 impl Scanner {
+    /// Counts pings.
     pub(crate) fn for_client() -> Self {
-        let counts = |kind, flags| kind == PING && flags & ACK == 0;
-        Scanner {
-            counts,
-            skip: PREFACE_BYTES,
-            header: [0; HEADER_BYTES],
-            filled: 0,
-            found: 0,
-            resets: Some(Vec::new()),
-        }
+        Scanner { skip: PREFACE_BYTES, header: [0; HEADER_BYTES], filled: 0, found: 0, resets: Some(Vec::new()) }
     }
 
     /// Counts DATA and HEADERS frames. A client that estimates bandwidth may send a ping for each.
     pub(crate) fn for_server() -> Self {
-        let counts = |kind, _| kind == DATA || kind == HEADERS;
-        Scanner { counts, skip: 0, header: [0; HEADER_BYTES], filled: 0, found: 0, resets: None }
+        Scanner { skip: 0, header: [0; HEADER_BYTES], filled: 0, found: 0, resets: None }
     }
 
     pub(crate) fn scan(&mut self, mut bytes: &[u8]) {
-        loop {
-            let skipped = self.skip.min(bytes.len());
-            self.skip -= skipped;
-            bytes = &bytes[skipped..];
-            if bytes.is_empty() {
+        if self.filled > 0 {
+            bytes = self.fill(bytes);
+            if self.filled < HEADER_BYTES {
                 return;
             }
-            let [a, b, c, kind, flags, stream @ ..] = if self.filled == 0
-                && let Some((header, rest)) = bytes.split_first_chunk::<HEADER_BYTES>()
-            {
-                bytes = rest;
-                *header
-            } else {
-                let taken = (HEADER_BYTES - self.filled).min(bytes.len());
-                self.header[self.filled..self.filled + taken].copy_from_slice(&bytes[..taken]);
-                self.filled += taken;
-                bytes = &bytes[taken..];
-                if self.filled < HEADER_BYTES {
-                    return;
-                }
-                self.filled = 0;
-                self.header
-            };
-            self.skip = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
-            self.found += u32::from((self.counts)(kind, flags));
-            if let (RST_STREAM, Some(resets)) = (kind, &mut self.resets) {
-                // The highest bit is reserved.
-                resets.push(u32::from_be_bytes(stream) & (u32::MAX >> 1));
-            }
+            (self.skip, self.filled) = (self.count(self.header), 0);
         }
+        let mut skip = self.skip;
+        while let Some((header, rest)) = bytes.get(skip..).and_then(<[u8]>::split_first_chunk) {
+            (skip, bytes) = (self.count(*header), rest);
+        }
+        self.skip = skip.saturating_sub(bytes.len());
+        if skip < bytes.len() {
+            self.fill(&bytes[skip..]);
+        }
+    }
+
+    /// Continues an incomplete frame header, and returns the bytes after it.
+    fn fill<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
+        let (taken, rest) = bytes.split_at(bytes.len().min(HEADER_BYTES - self.filled));
+        self.header[self.filled..][..taken.len()].copy_from_slice(taken);
+        self.filled += taken.len();
+        rest
+    }
+
+    /// Notes a frame, and returns the length of its payload.
+    #[inline(always)]
+    fn count(&mut self, [a, b, c, kind, flags, stream @ ..]: [u8; HEADER_BYTES]) -> usize {
+        match (&mut self.resets, kind) {
+            (None, DATA | HEADERS) => self.found += 1,
+            (Some(_), PING) if flags & ACK == 0 => self.found += 1,
+            // The highest bit is reserved.
+            (Some(resets), RST_STREAM) => resets.push(u32::from_be_bytes(stream) & (u32::MAX >> 1)),
+            _ => {}
+        }
+        u32::from_be_bytes([0, a, b, c]) as usize
     }
 
     pub(crate) fn take_resets(&mut self) -> Vec<u32> {

@@ -66,6 +66,31 @@ pub(super) struct Counters<const CAPACITY: usize> {
     draw: u32,
 }
 
+/// Sums consecutive activity under one name, so that it costs one lookup.
+#[derive(Default)]
+pub(super) struct Run<'a>(Option<(&'a [u8], Tally)>);
+
+impl<'a> Run<'a> {
+    #[inline]
+    pub(super) fn add<const CAPACITY: usize>(
+        &mut self,
+        name: &'a [u8],
+        tally: Tally,
+        counters: &mut Counters<CAPACITY>,
+    ) {
+        match &mut self.0 {
+            Some((last, sum)) if std::ptr::eq(*last, name) || *last == name => *sum += tally,
+            _ => Run(self.0.replace((name, tally))).end(counters),
+        }
+    }
+
+    pub(super) fn end<const CAPACITY: usize>(self, counters: &mut Counters<CAPACITY>) {
+        if let Some((name, sum)) = self.0 {
+            counters.add(name, sum);
+        }
+    }
+}
+
 struct Entry {
     tally: Tally,
     credit: i64,

@@ -10,7 +10,7 @@ use cetera_proto::grpc::PREFIX_BYTES;
 use cetera_proto::services::{Kind, Method, MethodId};
 
 use super::client::Clients;
-use super::counters::{Tally, abridged};
+use super::counters::{Run, Tally, abridged};
 use super::recent::Current;
 use super::split::Split;
 use super::{Access, Cost, Resource, Usage, lock, prefixes};
@@ -94,40 +94,63 @@ impl Record {
             _ => {}
         }
     }
+}
 
-    fn add_to(self, current: &mut Current) {
-        let Record { client, method, mut activity, mut first, others, .. } = self;
-        let (request, is_done) = (activity, activity.errors == 0);
-        let mut position = 0;
-        if let Some(first) = &mut first {
+/// Adds records to the member's counters. Neighbors usually have the same client and prefixes.
+struct Batch<'a> {
+    current: &'a mut Current,
+    client: Run<'a>,
+    /// By depth.
+    prefixes: [Run<'a>; 2],
+}
+
+impl<'a> Batch<'a> {
+    fn add_all(records: &'a mut [Record], current: &'a mut Current) {
+        let mut batch = Batch { current, client: Run::default(), prefixes: Default::default() };
+        records.iter_mut().for_each(|record| batch.add(record));
+        batch.client.end(&mut batch.current.clients);
+        batch.prefixes.into_iter().for_each(|run| run.end(&mut batch.current.prefixes));
+    }
+
+    fn add(&mut self, Record { client, method, activity: request, first, others, .. }: &'a mut Record) {
+        let mut activity = *request;
+        if let Some(first) = first {
             first.read_bytes = request.read_bytes - others.iter().map(|it| it.read_bytes).sum::<i64>();
-            position = others.partition_point(|it| it.key < first.key);
-        }
-        let sorted = others[..position].iter().chain(&first).chain(&others[position..]);
-        let mut previous: &[u8] = &[];
-        for (at, Target { key, written_bytes, read_bytes, is_leased }) in sorted.enumerate() {
-            let is_new = i64::from(at == 0 || previous != &key[..]);
-            let mut share = Activity {
-                requests: request.requests * is_new,
-                errors: request.errors * is_new,
-                written_bytes: if is_done { *written_bytes } else { 0 },
-                read_bytes: *read_bytes,
-                leases: i64::from(is_done && *is_leased),
-                ..request
-            };
-            activity.written_bytes += share.written_bytes;
-            current.keys.add(key, Tally(share));
-            for prefix in prefixes::of(key) {
-                // A transaction is one request to each prefix.
-                let is_new = i64::from(at == 0 || !previous.starts_with(prefix));
-                (share.requests, share.errors) = (request.requests * is_new, request.errors * is_new);
-                current.prefixes.add(prefix, Tally(share));
+            let (first, position) = (&*first, others.partition_point(|it| it.key < first.key));
+            let mut previous = None;
+            for at in 0..=others.len() {
+                let target = if at == position { first } else { &others[at - usize::from(at > position)] };
+                activity.written_bytes += self.add_key(request, target, previous.replace(&target.key[..]));
             }
-            previous = key;
         }
-        activity.leases = i64::from(is_done && method.id == MethodId::LeaseGrant);
-        current.clients.add(&client.label, Tally(activity));
-        current.total += Tally(activity);
+        activity.leases = i64::from(request.errors == 0 && method.id == MethodId::LeaseGrant);
+        self.client.add(&client.label, Tally(activity), &mut self.current.clients);
+        self.current.total += Tally(activity);
+    }
+
+    /// Counts the key that follows `previous` among a request's sorted keys. Returns the bytes written to it.
+    fn add_key(&mut self, request: &Activity, target: &'a Target, previous: Option<&[u8]>) -> i64 {
+        let is_done = request.errors == 0;
+        let written_bytes = if is_done { target.written_bytes } else { 0 };
+        // A transaction is one request to each key and prefix.
+        let share = |is_new: bool| {
+            Tally(Activity {
+                requests: if is_new { request.requests } else { 0 },
+                errors: if is_new { request.errors } else { 0 },
+                written_bytes,
+                read_bytes: target.read_bytes,
+                leases: i64::from(is_done && target.is_leased),
+                ..*request
+            })
+        };
+        self.current.keys.add(&target.key, share(previous != Some(&target.key[..])));
+        let is_new = |prefix: &[u8]| !previous.is_some_and(|key| key.starts_with(prefix));
+        let (first, second) = prefixes::pair(&target.key);
+        self.prefixes[0].add(first, share(is_new(first)), &mut self.current.prefixes);
+        if let Some(second) = second {
+            self.prefixes[1].add(second, share(is_new(second)), &mut self.current.prefixes);
+        }
+        written_bytes
     }
 }
 
@@ -301,7 +324,9 @@ impl Meter {
         if let Some(mut recent) = if waits { Some(lock(&self.usage.recent)) } else { self.usage.recent.try_lock().ok() }
         {
             recent.advance(now_ms());
-            self.unrecorded.drain(..).for_each(|record| record.add_to(&mut recent.current));
+            Batch::add_all(&mut self.unrecorded, &mut recent.current);
+            drop(recent);
+            self.unrecorded.clear();
         }
     }
 }
