@@ -43,7 +43,7 @@ struct Layout([u8; FIELDS + 1]);
 
 impl Rows {
     pub(crate) fn new(revisions: &[KeyRevision]) -> Self {
-        let layout = Layout::default().widened(revisions);
+        let layout = Layout::of(revisions);
         let mut bytes = vec![0; revisions.len() * layout.size() + PADDING];
         layout.write(revisions, &mut bytes);
         Rows { bytes: bytes.into(), layout, len: revisions.len() as u32 }
@@ -80,7 +80,7 @@ impl Rows {
     /// Replaces the rows in `range` with `revisions`. If that requires a new allocation, it has room for `spare` more
     /// rows.
     pub(crate) fn splice(&mut self, range: Range<usize>, revisions: &[KeyRevision], spare: usize) {
-        if self.layout.widened(revisions) != self.layout {
+        if !revisions.iter().all(|revision| self.layout.fits(revision)) {
             let (before, after) = ((0..range.start).map(|at| self.get(at)), range.end..self.len());
             let all = before.chain(revisions.iter().copied()).chain(after.map(|at| self.get(at)));
             *self = Rows::new(&all.collect::<Vec<_>>());
@@ -119,8 +119,14 @@ impl Layout {
         usize::from(self.0[field + 1].wrapping_sub(self.0[field]))
     }
 
-    /// Returns the narrowest layout that is at least as wide as this one and fits `revisions`.
-    fn widened(self, revisions: &[KeyRevision]) -> Layout {
+    #[inline]
+    fn fits(self, revision: &KeyRevision) -> bool {
+        let fields = fields(revision);
+        (0..FIELDS).all(|field| fields[field] <= MASKS[self.width(field) % MASKS.len()])
+    }
+
+    /// Returns the narrowest layout that fits `revisions`.
+    fn of(revisions: &[KeyRevision]) -> Layout {
         let mut bits = [0; FIELDS];
         for revision in revisions {
             let fields = fields(revision);
@@ -130,8 +136,8 @@ impl Layout {
         }
         let mut layout = Layout::default();
         for (field, bits) in bits.into_iter().enumerate() {
-            let width = (u64::BITS - bits.leading_zeros()).div_ceil(8) as usize;
-            layout.0[field + 1] = layout.0[field] + width.max(self.width(field)) as u8;
+            let width = (u64::BITS - bits.leading_zeros()).div_ceil(8);
+            layout.0[field + 1] = layout.0[field] + width as u8;
         }
         layout
     }
@@ -143,9 +149,10 @@ impl Layout {
         // Each field is stored as a full word, whose excess bytes the next field overwrites.
         let following: [u8; 8] = *out[end..].first_chunk().expect("rows are padded");
         for (at, revision) in revisions.iter().enumerate() {
-            let row = &mut out[at * self.size()..];
-            for (field, value) in fields(revision).into_iter().enumerate() {
-                *row[usize::from(self.0[field])..].first_chunk_mut().expect("rows are padded") = value.to_le_bytes();
+            let row: &mut [u8; PADDING] = out[at * self.size()..].first_chunk_mut().expect("rows are padded");
+            for (offset, value) in self.0.iter().zip(&fields(revision)) {
+                *row[usize::from(*offset).min(OFFSET_MAX)..].first_chunk_mut().expect("rows are padded") =
+                    value.to_le_bytes();
             }
         }
         out[end..end + 8].copy_from_slice(&following);
@@ -157,7 +164,7 @@ impl Layout {
 /// # Panics
 /// If the sub revision, which counts the operations of one transaction, does not fit in 32 bits, or if a tombstone has
 /// a create revision.
-#[inline]
+#[inline(always)]
 fn fields(revision: &KeyRevision) -> [u64; FIELDS] {
     let KeyRevision { modified, created, version, location } = *revision;
     let [segment, offsets, lengths] = location.to_words();

@@ -20,6 +20,7 @@ pub(super) struct Keys<const N: usize> {
     len: u32,
     /// Length of the common prefix. After a removal, the keys may share more.
     prefix: u32,
+    /// Unused elements are `u32::MAX`, so that a search can scan the whole array without a branch.
     heads: [u32; N],
     /// The arena offset at which each suffix ends.
     ends: [u32; N],
@@ -28,7 +29,7 @@ pub(super) struct Keys<const N: usize> {
 impl<const N: usize> Keys<N> {
     /// Stores `sorted`, which must be strictly ascending.
     pub(super) fn new(sorted: &[Key<'_>]) -> Self {
-        let mut keys = Keys { arena: Vec::new(), len: 0, prefix: 0, heads: [0; N], ends: [0; N] };
+        let mut keys = Keys { arena: Vec::new(), len: 0, prefix: 0, heads: [u32::MAX; N], ends: [0; N] };
         let (Some(first), Some(last)) = (sorted.first(), sorted.last()) else { return keys };
         let prefix = first.common(last);
         keys.arena.reserve_exact(prefix + sorted.iter().map(|key| key.len() - prefix).sum::<usize>());
@@ -67,12 +68,13 @@ impl<const N: usize> Keys<N> {
         let Some(rest) = key.strip_prefix(prefix) else { return Err(if key < prefix { 0 } else { len }) };
         let head = head_of(rest);
         // Counting is vectorized and loads all cache lines at once, which a binary search cannot do.
-        let (mut low, mut high) = (0u32, 0u32);
-        for other in &self.heads[..len] {
-            low += u32::from(*other < head);
-            high += u32::from(*other <= head);
-        }
-        let (mut low, mut high) = (low as usize, high as usize);
+        let count_below = |limit: u32| self.heads.iter().map(|other| u32::from(*other < limit)).sum::<u32>() as usize;
+        let mut low = count_below(head);
+        let mut high = match self.heads[low..len] {
+            [_, second, ..] if second == head => head.checked_add(1).map_or(len, count_below),
+            [first, ..] if first == head => low + 1,
+            _ => low,
+        };
         while low < high {
             let middle = low + (high - low) / 2;
             match self.suffix(middle).cmp(rest) {
@@ -120,6 +122,7 @@ impl<const N: usize> Keys<N> {
         let removed = self.arena.drain(self.start(at)..self.ends[at] as usize).len();
         self.ends.copy_within(at + 1..len, at);
         self.heads.copy_within(at + 1..len, at);
+        self.heads[len - 1] = u32::MAX;
         self.len -= 1;
         for end in &mut self.ends[at..len - 1] {
             *end -= removed as u32;
@@ -131,6 +134,7 @@ impl<const N: usize> Keys<N> {
 
     pub(super) fn check_invariants(&self) {
         assert_eq!(self.arena.len(), self.start(self.len()));
+        assert!(self.heads[self.len()..].iter().all(|head| *head == u32::MAX));
         for at in 0..self.len() {
             assert!(at == 0 || self.suffix(at - 1) < self.suffix(at), "keys out of order");
             assert_eq!(self.heads[at], head_of(self.suffix(at)));

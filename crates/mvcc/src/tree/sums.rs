@@ -96,6 +96,7 @@ impl Sub for Sums {
 
     /// # Panics
     /// As for [`Totals`].
+    #[inline]
     fn sub(self, other: Sums) -> Sums {
         Sums { live: self.live - other.live, all: self.all - other.all }
     }
