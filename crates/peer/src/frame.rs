@@ -11,6 +11,8 @@ use std::collections::VecDeque;
 use std::fmt;
 
 use cetera_proto::ceterapb::{DiskStatus, HistoryStamp, PeerMessage, peer_message::Body};
+use cetera_proto::raftpb::Entry;
+use cetera_proto::wire::{int_field_len, put_int_field};
 use cetera_storage::compression::{Block, Decompressor};
 use cetera_storage::crc::{crc32c, crc32c_append};
 
@@ -39,6 +41,9 @@ const RAFT: u8 = 3 << 3 | 2;
 const HISTORY: u8 = 8 << 3 | 2;
 const DISK: u8 = 9 << 3 | 2;
 const ENTRIES: u8 = 7 << 3 | 2;
+const TYPE: u8 = 1 << 3;
+const TERM: u8 = 2 << 3;
+const INDEX: u8 = 3 << 3;
 const DATA: u8 = 4 << 3 | 2;
 
 /// Frames ready to be written.
@@ -91,13 +96,13 @@ impl Encoder {
         mut raft: cetera_proto::raftpb::Message,
     ) -> bool {
         let entries = std::mem::take(&mut raft.entries);
-        let lengths: Vec<usize> = entries.iter().map(prost::Message::encoded_len).collect();
-        let of_entries: usize = lengths.iter().map(|len| field_len(*len)).sum();
+        let of_entries: usize = entries.iter().map(|entry| field_len(entry_len(entry))).sum();
         self.parcel.entry_bytes += of_entries;
         let raft_len = raft.encoded_len() + of_entries;
         let history = history.map(|stamp| (stamp, stamp.encoded_len()));
         let history_len = history.map_or(0, |(_, len)| field_len(len));
-        let disk_len = disk.map_or(0, |disk| field_len(disk.encoded_len()));
+        let disk = disk.map(|disk| (disk, disk.encoded_len()));
+        let disk_len = disk.map_or(0, |(_, len)| field_len(len));
         let len = 2 + encoded_len_varint(from) + encoded_len_varint(to) + history_len + disk_len + field_len(raft_len);
         self.frame(len, move |arena, cuts| {
             arena.put_u8(FROM);
@@ -109,26 +114,28 @@ impl Encoder {
                 encode_varint(len as u64, arena);
                 stamp.encode_raw(arena);
             }
-            if let Some(disk) = disk {
+            if let Some((disk, len)) = disk {
                 arena.put_u8(DISK);
-                encode_varint(disk.encoded_len() as u64, arena);
+                encode_varint(len as u64, arena);
                 disk.encode_raw(arena);
             }
             arena.put_u8(RAFT);
             encode_varint(raft_len as u64, arena);
             raft.encode_raw(arena);
-            for (mut entry, len) in entries.into_iter().zip(lengths) {
+            for entry in entries {
                 arena.put_u8(ENTRIES);
-                encode_varint(len as u64, arena);
-                if entry.data.len() < COPY_BYTES_MAX {
-                    entry.encode_raw(arena);
-                    continue;
+                encode_varint(entry_len(&entry) as u64, arena);
+                let Entry { r#type, term, index, data } = entry;
+                put_int_field(arena, TYPE, r#type as u64);
+                put_int_field(arena, TERM, term);
+                put_int_field(arena, INDEX, index);
+                // A length is encoded like an integer, and empty data is omitted like a zero.
+                put_int_field(arena, DATA, data.len() as u64);
+                if data.len() < COPY_BYTES_MAX {
+                    arena.extend_from_slice(&data);
+                } else {
+                    cuts.push((arena.len(), data));
                 }
-                let data = std::mem::take(&mut entry.data);
-                entry.encode_raw(arena);
-                arena.put_u8(DATA);
-                encode_varint(data.len() as u64, arena);
-                cuts.push((arena.len(), data));
             }
         })
     }
@@ -183,6 +190,11 @@ fn seal(arena: &mut BytesMut, parcel: &mut Parcel) {
         parcel.bytes += arena.len();
         parcel.pieces.push(arena.split().freeze());
     }
+}
+
+fn entry_len(Entry { r#type, term, index, data }: &Entry) -> usize {
+    let numbers = int_field_len(*r#type as u64) + int_field_len(*term) + int_field_len(*index);
+    numbers + int_field_len(data.len() as u64) + data.len()
 }
 
 /// Returns the encoded size of a `len`-byte field, including its key and length.
@@ -321,8 +333,8 @@ impl Splitter {
         if self.buffer.len() < HEAD_BYTES + len {
             return Ok(None);
         }
-        let mut frame = self.buffer.split_to(HEAD_BYTES + len).freeze();
-        let body = frame.split_off(HEAD_BYTES);
+        let mut body = self.buffer.split_to(HEAD_BYTES + len).freeze();
+        body.advance(HEAD_BYTES);
         if crc32c(&body) != crc {
             return Err(FrameError::Checksum);
         }
@@ -353,11 +365,11 @@ mod tests {
     }
 
     fn append(sizes: &[usize]) -> PeerMessage {
-        let entry = |(at, size): (usize, &usize)| raftpb::Entry {
+        let entry = |(at, size): (usize, &usize)| Entry {
             term: 3,
             index: at as u64 + 1,
             data: vec![at as u8; *size].into(),
-            ..Default::default()
+            r#type: at as i32 % 4 - 1,
         };
         let mut message = raftpb::Message {
             from: 1,

@@ -176,7 +176,7 @@ impl Outbox {
                 _ => left.push(message),
             }
         }
-        *messages = left;
+        messages.append(&mut left);
     }
 }
 

@@ -6,6 +6,7 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use hyper::upgrade::Parts;
@@ -13,15 +14,19 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
 
+/// The kernel stops delaying ACKs whenever one has waited for 40 ms, so the option is set again after this interval.
+const RENEWAL: Duration = Duration::from_millis(10);
+
 pub(super) struct OneWay {
     /// Bytes that were read along with the upgrade request.
     early: Bytes,
     stream: TcpStream,
+    renew_at: Instant,
 }
 
 impl From<Parts<TokioIo<TcpStream>>> for OneWay {
     fn from(parts: Parts<TokioIo<TcpStream>>) -> OneWay {
-        OneWay { early: parts.read_buf, stream: parts.io.into_inner() }
+        OneWay { early: parts.read_buf, stream: parts.io.into_inner(), renew_at: Instant::now() }
     }
 }
 
@@ -34,9 +39,13 @@ impl AsyncRead for OneWay {
             return Poll::Ready(Ok(()));
         }
         ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
-        // The kernel resets this option, so set it after every read. A failure only adds latency.
-        #[cfg(target_os = "linux")]
-        let _ = rustix::net::sockopt::set_tcp_quickack(&self.stream, false);
+        let now = Instant::now();
+        if now >= self.renew_at {
+            self.renew_at = now + RENEWAL;
+            // A failure only adds latency.
+            #[cfg(target_os = "linux")]
+            let _ = rustix::net::sockopt::set_tcp_quickack(&self.stream, false);
+        }
         Poll::Ready(Ok(()))
     }
 }
@@ -53,7 +62,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let mut peer = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("listening");
         let (stream, _) = listener.accept().await.expect("dialled");
-        let mut connection = OneWay { early: Bytes::from_static(b"before "), stream };
+        let mut connection = OneWay { early: Bytes::from_static(b"before "), stream, renew_at: Instant::now() };
         peer.write_all(b"and behind").await.expect("connected");
         drop(peer);
         let mut space = [0; 3];

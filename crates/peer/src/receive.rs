@@ -38,7 +38,8 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, lacks_aut
                 Ok(Ok(count)) => drop(counters.received_bytes.fetch_add(count as u64, Ordering::Relaxed)),
             }
         }
-        let mut messages = Vec::new();
+        // Messages are large, and most reads have one.
+        let mut messages = Vec::with_capacity(1);
         let before = splitter.taken_bytes();
         let end = loop {
             if splitter.taken_bytes() - before >= DELIVERY_BYTES {

@@ -342,10 +342,12 @@ impl Group {
         self.raw.has_ready() || self.wants_sync || self.is_deliverable(self.delivered + 1)
     }
 
+    #[inline]
     pub fn ready(&mut self) -> Option<Ready> {
-        if !self.has_ready() {
-            return None;
-        }
+        self.has_ready().then(|| self.take_ready())
+    }
+
+    fn take_ready(&mut self) -> Ready {
         let mut ready = Ready { messages: std::mem::take(&mut self.released), ..Ready::default() };
         // The library keeps a record of each ready until the log is durable. Messages and reads bypass it, so that the
         // records do not pile up while the disk hangs.
@@ -358,11 +360,14 @@ impl Group {
             self.take_library_ready(&mut ready);
         }
         // Messages of a ready without writes wait for the last ready that had some, not for a future one.
-        ready.messages.extend(match self.role() {
-            Role::Leader => self.outbox.push_of_leader(messages),
-            _ => self.outbox.push(self.issued, messages),
-        });
-        Some(ready)
+        append(
+            &mut ready.messages,
+            match self.role() {
+                Role::Leader => self.outbox.push_of_leader(messages),
+                _ => self.outbox.push(self.issued, messages),
+            },
+        );
+        ready
     }
 
     /// Adds the log writes, the committed entries and any snapshot to `ready`.
@@ -403,7 +408,7 @@ impl Group {
             self.raw.mut_store().restore(metadata.index, metadata.term, conf_state);
             self.delivered = metadata.index;
         }
-        self.raw.mut_store().append(theirs.entries());
+        self.raw.mut_store().append(theirs.take_entries());
         self.raw.advance_append_async(theirs);
         if self.issued == self.persisted || (is_injected(Bug::UnsyncedLeaderCounts) && self.role() == Role::Leader) {
             self.raw.on_persist_ready(number);
@@ -416,7 +421,7 @@ impl Group {
         if number > self.persisted {
             self.persisted = number;
             self.raw.on_persist_ready(if number == self.issued { self.newest } else { number });
-            self.released.extend(self.outbox.persisted(number));
+            append(&mut self.released, self.outbox.persisted(number));
         }
     }
 
@@ -495,4 +500,9 @@ impl Group {
             _ => true,
         }
     }
+}
+
+/// Appends `more`, and takes over its buffer if `messages` is empty.
+fn append(messages: &mut Vec<raftpb::Message>, more: Vec<raftpb::Message>) {
+    if messages.is_empty() { *messages = more } else { messages.extend(more) }
 }

@@ -104,6 +104,9 @@ impl Terms {
     /// Returns the term at `index`, or `None` before the first known index. Returns the last term for an index past the
     /// end.
     pub fn get(&self, index: u64) -> Option<u64> {
+        if let Some((_, term)) = self.0.back().filter(|(first, _)| *first <= index) {
+            return Some(*term);
+        }
         let at = self.0.partition_point(|(first, _)| *first <= index);
         Some(self.0[at.checked_sub(1)?].1)
     }
@@ -192,7 +195,7 @@ impl MemoryLog {
     }
 
     /// Appends entries, first truncating any existing entries at or after the first new index.
-    pub(crate) fn append(&mut self, entries: &[Entry]) {
+    pub(crate) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
         assert!(first.index > self.before.0, "entry {} precedes the in-memory log ({})", first.index, self.before.0);
         while self.last() >= first.index {
@@ -203,7 +206,7 @@ impl MemoryLog {
         for entry in entries {
             self.bytes += entry.data.len();
             self.terms.put(entry.index, entry.term);
-            self.entries.push_back(entry.clone());
+            self.entries.push_back(entry);
         }
     }
 
@@ -238,6 +241,11 @@ impl MemoryLog {
 
     pub(crate) fn get(&self, index: u64) -> Option<&Entry> {
         self.entries.get(usize::try_from(index.checked_sub(self.before.0 + 1)?).ok()?)
+    }
+
+    /// Returns whether any disk read is requested, in flight or cached.
+    pub(crate) fn is_fetching(&self) -> bool {
+        !self.fetched.is_empty() || !self.pending.borrow().fetches.is_empty()
     }
 
     /// Returns the start indexes of new disk reads. Requests that `may` rejects are dropped; the library repeats them.

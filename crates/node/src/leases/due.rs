@@ -55,7 +55,7 @@ impl Leases {
 
     /// Records that request `id` was applied. Returns whether it was a revocation that this member proposed.
     pub(crate) fn revocation_applied(&mut self, id: u64) -> bool {
-        self.revocations.remove(&id).is_some()
+        !self.revocations.is_empty() && self.revocations.remove(&id).is_some()
     }
 
     /// Returns requests that record the remaining TTL of idle leases and clear the records of renewed ones.

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cetera_proto::ceterapb::PeerMessage;
 use cetera_storage::revlog::WriteJob;
 
 use super::due::Due;
@@ -16,6 +17,8 @@ use crate::tally::Tally;
 
 /// A log without room for this much counts as full.
 const SMALL_WRITE_BYTES: u64 = 8 << 10;
+/// The capacity of the message buffer that is kept between turns.
+const KEPT_MESSAGES_MAX: usize = 16;
 
 #[derive(Copy, Clone, Debug)]
 pub struct Options {
@@ -31,8 +34,10 @@ pub struct Stepper {
     disk_low: bool,
     /// Whether a [`Job::MeasureDisk`] is running.
     is_measuring: bool,
-    /// The buffer for a turn's events.
+    /// The buffers for a turn's events and messages.
     events: Vec<Event>,
+    messages: Vec<PeerMessage>,
+    ended: Duration,
     /// The duration of the first half of the current step.
     first_half: (Duration, Phase),
 }
@@ -48,6 +53,8 @@ impl Stepper {
             disk_low: false,
             is_measuring: false,
             events: Vec::new(),
+            messages: Vec::new(),
+            ended: now,
             first_half: (Duration::ZERO, Phase::Replication),
         }
     }
@@ -69,6 +76,11 @@ impl Stepper {
     /// Returns when the next turn is due if no event arrives first.
     pub fn due(&self) -> Duration {
         self.due.first()
+    }
+
+    /// Returns when the last turn ended.
+    pub fn ended(&self) -> Duration {
+        self.ended
     }
 
     /// Returns whether no work remains except timers.
@@ -109,20 +121,25 @@ impl Stepper {
         if bytes > 0 && !env.has_log_space(bytes) {
             reject_proposals(&mut events, self.node.log_rejection(), env);
         }
-        let mut effects = Effects::default();
+        let mut effects = Effects { messages: std::mem::take(&mut self.messages), ..Effects::default() };
         self.node.begin(&mut events, &mut effects)?;
         self.events = events;
         env.stepped(&self.node, &effects);
         self.send_and_log(&mut effects, env);
-        self.first_half =
-            (env.now() - now, if self.node.is_installing() { Phase::Install } else { Phase::Replication });
-        self.finish(effects, slice, env)?;
+        let halfway = env.now();
+        self.first_half = (halfway - now, if self.node.is_installing() { Phase::Install } else { Phase::Replication });
+        self.finish(effects, slice, halfway, env)?;
         Ok(self.due())
     }
 
     /// Runs the second half of a turn.
-    fn finish(&mut self, mut effects: Effects, slice: bool, env: &mut impl Environment) -> Result<(), Fatal> {
-        let began = env.now();
+    fn finish(
+        &mut self,
+        mut effects: Effects,
+        slice: bool,
+        began: Duration,
+        env: &mut impl Environment,
+    ) -> Result<(), Fatal> {
         self.node.advance(&mut effects)?;
         let applied = if effects.tally.applied.is_empty() { began } else { env.now() };
         self.node.finish(&mut effects, slice)?;
@@ -141,6 +158,7 @@ impl Stepper {
         env.stepped(&self.node, &effects);
         self.perform_effects(effects, env)?;
         let done = env.now();
+        self.ended = done;
         let rest = if slice { Phase::Compaction } else { Phase::Bookkeeping };
         let phases = [(applied - began, Phase::Apply), (ended - applied, rest), (done - ended, Phase::Publish)];
         let (_, longest) = phases.into_iter().fold(self.first_half, Ord::max);
@@ -179,6 +197,9 @@ impl Stepper {
     /// Performs the remaining effects of a step, in the order described in [`crate::shell`].
     fn perform_effects(&mut self, mut effects: Effects, env: &mut impl Environment) -> Result<(), Fatal> {
         self.send_and_log(&mut effects, env);
+        self.messages = effects.messages;
+        self.messages.clear();
+        self.messages.shrink_to(KEPT_MESSAGES_MAX);
         if !effects.token_effects.is_empty() {
             env.tokens(&effects.token_effects);
         }

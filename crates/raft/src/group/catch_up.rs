@@ -57,7 +57,7 @@ impl Group {
     /// pass the result to [`Group::fetched`]. Read-ahead is limited to one range per member, which bounds the data in
     /// flight.
     pub fn take_fetches(&mut self) -> Vec<u64> {
-        if self.role() != Role::Leader {
+        if self.role() != Role::Leader || !self.raw.store().is_fetching() {
             return Vec::new();
         }
         // The matched index is reliable only once the member accepts appends.

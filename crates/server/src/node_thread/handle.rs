@@ -205,8 +205,8 @@ impl NodeHandle {
             };
             match stepper.turn(SteppedBy::OtherThread, process) {
                 Ok(until) => {
+                    let now = stepper.ended();
                     drop(guard);
-                    let now = self.now();
                     if lock(&self.0.input).inbox.set_alarm(until, now) {
                         self.0.wake.notify_one();
                     }
@@ -446,10 +446,7 @@ impl NodeHandle {
                     *guard = None;
                     return Ok(());
                 }
-                Ok(until) => {
-                    let now = self.now();
-                    lock(&self.0.input).inbox.rest(until, now);
-                }
+                Ok(until) => lock(&self.0.input).inbox.rest(until, stepper.ended()),
                 Err(fatal) => {
                     *guard = None;
                     return Err(fatal);

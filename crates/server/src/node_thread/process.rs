@@ -37,7 +37,7 @@ pub(super) struct Process {
     pub(super) peers: PeersHandle,
     pub(super) mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
     pub(super) applier: Applier,
-    /// When the last step ended.
+    /// When the last step ended, or when the current one began.
     pub(super) stepped_at: Instant,
 }
 
@@ -51,9 +51,11 @@ impl Environment for Process {
     }
 
     fn take(&mut self, events: &mut Vec<Event>) {
-        if let Some(queued_at) = self.handle.take(events, &mut self.mailboxes) {
-            let now = Instant::now();
-            pauses::record(Pause::NodeQueue(Wait::of(now - queued_at, now - self.stepped_at)), now - queued_at);
+        let queued_at = self.handle.take(events, &mut self.mailboxes);
+        let now = Instant::now();
+        let free_since = std::mem::replace(&mut self.stepped_at, now);
+        if let Some(waited) = queued_at.map(|at| now - at) {
+            pauses::record(Pause::NodeQueue(Wait::of(waited, now - free_since)), waited);
         }
         if let Some(tracing) = self.handle.tracing().get() {
             tracing.writes.before_step(events);
@@ -68,7 +70,7 @@ impl Environment for Process {
 
     fn timed(&mut self, took: Duration, longest: Phase) {
         pauses::record(Pause::Step(longest), took);
-        self.stepped_at = Instant::now();
+        self.stepped_at += took;
     }
 
     fn has_log_space(&self, bytes: u64) -> bool {

@@ -69,8 +69,8 @@ impl PinnedVfs {
         }
         let pins = self.pins();
         Ok(path.ancestors().skip(usize::from(!or_self)).find_map(|dir| {
-            let rest = path.strip_prefix(dir).ok()?;
-            Some((Arc::clone(pins.handles.get(dir)?), Path::new(".").join(rest)))
+            let handle = Arc::clone(pins.handles.get(dir)?);
+            Some((handle, Path::new(".").join(path.strip_prefix(dir).ok()?)))
         }))
     }
 
