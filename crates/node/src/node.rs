@@ -58,7 +58,7 @@ use cetera_state::State;
 pub(crate) use self::config::Disk;
 pub use self::config::NodeConfig;
 use self::lending::Lending;
-use self::publish::{NodeStatus, published_state};
+use self::publish::{NodeStatus, VersionText, published_state};
 use self::space::Space;
 pub use self::stall::BUSY_CONTEXT;
 use crate::apply_queue::ApplyQueue;
@@ -148,6 +148,7 @@ pub struct Node {
     published: Arc<Published>,
     /// Whether there are changes to publish.
     dirty: bool,
+    version_text: VersionText,
     /// Changes to deliver to watchers.
     events: Vec<EventRec>,
     /// Whether another member's state was installed in this step.
@@ -198,6 +199,7 @@ impl Node {
         state.store_mut().log_mut().defer_writes().map_err(fatal)?;
         state.store_mut().log_mut().set_compression(disk.format.compression.clone());
         let confirmations = Confirmations::new(now_ms, config.election_ms);
+        let mut version_text = VersionText::default();
         let status = NodeStatus {
             leader: group.leader(),
             leader_since_ms: now_ms,
@@ -210,6 +212,7 @@ impl Node {
             freshness: confirmations.shared.clone(),
             slow_disks: Arc::default(),
             compression: disk.format.compression.clone(),
+            cluster_version: version_text.of(&state),
         };
         let published = Arc::new(published_state(&config, &group, &mut state, status)?);
         let (member_id, nonce) = (config.member_id, config.nonce);
@@ -259,6 +262,7 @@ impl Node {
             incoming: IncomingSnapshots::default(),
             published,
             dirty: false,
+            version_text,
             events: Vec::new(),
             state_replaced: false,
             divergences: 0,

@@ -161,6 +161,11 @@ impl Proposals {
         self.held.has_forwarded()
     }
 
+    /// Returns whether nothing waits to be proposed, and [`Proposals::take_held`] has already seen this term.
+    pub(crate) fn is_idle_in(&self, term: u64) -> bool {
+        self.held.is_empty() && !self.shares.is_backlogged() && self.window.follows(term)
+    }
+
     /// Returns the size of the proposals that were sent and have no result yet.
     pub(crate) fn proposed_bytes(&self) -> usize {
         self.waiters.bytes()

@@ -21,6 +21,9 @@ impl Node {
         self.admit_proposals(effects);
         self.proposals.drop_withdrawn();
         self.review_held_change(effects);
+        if self.proposals.is_idle_in(self.group.term()) {
+            return;
+        }
         let is_ready = self.mode == Mode::Running && self.peers.history().is_decided();
         if !is_ready || self.as_leader.is_unconfirmed || !self.group.takes_proposals() || self.leader_is_gone() {
             return;

@@ -6,6 +6,7 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_raft::Group;
 use cetera_rng::member_id::is_replica_id;
 use cetera_state::State;
+use cetera_state::version::Version;
 use cetera_storage::compression::Compression;
 
 use super::{Mode, Node, NodeConfig, fatal, was_removed};
@@ -39,6 +40,7 @@ impl Node {
             freshness: self.confirmations.shared.clone(),
             slow_disks: self.disks.slow(),
             compression: self.format.compression.clone(),
+            cluster_version: self.version_text.of(&self.state),
         };
         let published = published_state(&self.config, &self.group, &mut self.state, status)?;
         self.published = Arc::new(Published {
@@ -94,7 +96,24 @@ impl Node {
     }
 }
 
-/// The published fields that come from neither the group nor the state.
+/// The text of the cluster version, which is formatted only when it changes.
+#[derive(Default)]
+pub(super) struct VersionText {
+    version: Option<Version>,
+    text: Arc<str>,
+}
+
+impl VersionText {
+    pub(super) fn of(&mut self, state: &State) -> Arc<str> {
+        if self.version != state.cluster_version() {
+            self.version = state.cluster_version();
+            self.text = self.version.map_or_else(Arc::default, |version| version.to_string().into());
+        }
+        Arc::clone(&self.text)
+    }
+}
+
+/// The published fields that the node keeps itself.
 pub(super) struct NodeStatus {
     pub(super) leader: u64,
     pub(super) leader_since_ms: u64,
@@ -107,6 +126,7 @@ pub(super) struct NodeStatus {
     pub(super) freshness: Arc<Freshness>,
     pub(super) slow_disks: Arc<Vec<SlowDisk>>,
     pub(super) compression: Compression,
+    pub(super) cluster_version: Arc<str>,
 }
 
 pub(super) fn published_state(
@@ -150,7 +170,7 @@ pub(super) fn published_state(
         auth: state.auth_view(),
         usage_limits: state.usage_limits(),
         alarms: state.alarms(),
-        cluster_version: state.cluster_version().map_or_else(|| "".into(), |version| version.to_string().into()),
+        cluster_version: status.cluster_version,
         feature_level: state.feature_level(),
         migrating: state.is_migrating(),
         migration: Arc::default(),

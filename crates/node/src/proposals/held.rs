@@ -20,6 +20,10 @@ pub(super) struct Held {
 }
 
 impl Held {
+    pub(super) fn is_empty(&self) -> bool {
+        self.proposals.is_empty() && self.changes.is_empty() && self.forwarded.is_empty()
+    }
+
     /// Takes the oldest proposals until their size reaches `room`.
     pub(super) fn take_proposals(&mut self, room: usize) -> VecDeque<Queued> {
         take(&mut self.proposals, &mut self.bytes, room, |write| write.proposal.request.len())

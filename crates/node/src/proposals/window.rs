@@ -49,6 +49,10 @@ impl Window {
         }
     }
 
+    pub(super) fn follows(&self, term: u64) -> bool {
+        self.term == term
+    }
+
     /// Returns the bulk bytes that may be proposed now, and whether none are in flight.
     pub(super) fn room(&mut self, now_ms: u64) -> (usize, bool) {
         if now_ms >= self.progress_ms + LOST_MS.max(LOST_AFTER * self.latest_ms) {
