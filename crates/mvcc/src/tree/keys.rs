@@ -181,3 +181,22 @@ fn head_of(key: &[u8]) -> u32 {
         [] => [0; 4],
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_tells_the_highest_heads_from_unused_ones() {
+        let all: [&[u8]; _] = [b"", b"\0", b"a", b"\xff\xff\xff\xfe", &[0xff; 4], &[0xff; 5], &[0xff; 6]];
+        for subset in 0..1 << all.len() {
+            let (mut keys, mut model) = (Keys::<7>::new(&all.map(Key::from)), all.to_vec());
+            for at in (0..all.len()).rev().filter(|at| subset & (1 << at) == 0) {
+                keys.remove(at);
+                model.remove(at);
+            }
+            keys.check_invariants();
+            assert_eq!(all.map(|key| keys.search(key)), all.map(|key| model.binary_search(&key)), "{model:?}");
+        }
+    }
+}

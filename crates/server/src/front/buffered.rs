@@ -236,6 +236,21 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     #[test]
+    fn a_drained_socket_is_read_again_in_the_next_turn_or_during_the_handshake() {
+        let (near, mut far) = tokio::io::duplex(1 << 10);
+        let (gathered, mut protocol) = buffered(near, Spare::default());
+        let cx = || Context::from_waker(std::task::Waker::noop());
+        let mut reads = || Pin::new(&mut protocol).poll_read(&mut cx(), &mut ReadBuf::new(&mut [0; 8])).is_ready();
+        for is_handshake in [true, false] {
+            assert!(!reads());
+            assert!(Pin::new(&mut far).poll_write(&mut cx(), b"x").is_ready());
+            assert_eq!(reads(), is_handshake);
+            gathered.begin_turn();
+        }
+        assert!(reads());
+    }
+
+    #[test]
     fn sent_bytes_are_released_while_more_are_pending() {
         let (near, mut far) = tokio::io::duplex(1 << 10);
         let (gathered, mut protocol) = buffered(near, Spare::default());
