@@ -34,4 +34,4 @@ jobs:
       # The kubelet step needs cgroup v1, which hosted runners lack.
       - run: >-
           ./scripts/test --weekly etcd-3.6 s3 compat libraries install kubernetes apiserver console-schema package
-          release chart dashboard site file-systems arm64 windows macos counts
+          release chart dashboard site file-systems everything arm64 windows macos counts

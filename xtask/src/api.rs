@@ -9,7 +9,7 @@ use crate::shell::{self, Result, at, recreate};
 use crate::workspace::GATE;
 
 /// The commit of the last release.
-const RELEASE: &str = "5e7ed1af1f6c6a93c5d33592955dc04650b7d15c";
+pub(crate) const RELEASE: &str = "5e7ed1af1f6c6a93c5d33592955dc04650b7d15c";
 
 /// The crates in which an addition must not break a struct literal or an exhaustive match.
 const PUBLIC: [&str; 7] = [
@@ -78,18 +78,25 @@ fn released(work: &Path) -> Result<PathBuf> {
         return Ok(directory);
     }
 
-    let (source, archive, staged) = (work.join("release"), work.join("release.tar"), cache.join("api.new"));
-    recreate(&source)?;
-    shell::run(Command::new("git").current_dir(shell::root()).args(["archive", RELEASE, "--output"]).arg(&archive))
-        .map_err(|error| format!("{error}; in a shallow clone, run `git fetch --unshallow`"))?;
-    // New modification times keep cargo from reusing the artifacts of another release.
-    shell::run(Command::new("tar").arg("-xmf").arg(&archive).arg("-C").arg(&source))?;
+    let (source, staged) = (work.join("release"), cache.join("api.new"));
+    unpack_release(&source)?;
     // Both trees share the dependencies' artifacts. A wrapper that does nothing gives the release's own crates other
     // hashes than the working tree's, which they would otherwise overwrite.
     document(&source, Path::new("env"), &staged)?;
     fs::rename(&staged, &directory).map_err(at(&directory))?;
     fs::remove_dir_all(work).map_err(at(work))?;
     Ok(directory)
+}
+
+/// Replaces the directory `source` with the files of the last release.
+pub(crate) fn unpack_release(source: &Path) -> Result {
+    let archive = source.with_extension("tar");
+    recreate(source)?;
+    shell::run(Command::new("git").current_dir(shell::root()).args(["archive", RELEASE, "--output"]).arg(&archive))
+        .map_err(|error| format!("{error}; in a shallow clone, run `git fetch --unshallow`"))?;
+    // New modification times keep cargo from reusing the artifacts of another release.
+    shell::run(Command::new("tar").arg("-xmf").arg(&archive).arg("-C").arg(source))?;
+    fs::remove_file(&archive).map_err(at(&archive))
 }
 
 /// Writes the rustdoc JSON and the list of Cargo features of the workspace at `root` into `output`.

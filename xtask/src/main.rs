@@ -9,6 +9,7 @@ mod compat;
 mod console;
 mod contract;
 mod dist;
+mod everything;
 mod fuzz;
 mod links;
 mod notices;
@@ -50,6 +51,8 @@ cargo xtask COMMAND
                         Do the same with a cluster of etcd members and Cetera members
   swap --etcd DIR [--rounds N] [--finalize] [--short]
                         Migrate three etcd members to Cetera and back under load, and check the client histories
+  everything [--seed N] [--minutes N] [--faults LIST]
+                        Take a cluster from etcd to this release with every feature on, under load and faults
   clients [--minutes N] [--server PATH]
                         Check cetera-etcd while its servers are killed and partitioned
   seeds --count N       Run crash-recovery seeds on an in-memory disk
@@ -101,6 +104,7 @@ fn main() -> ExitCode {
         "crash" => crash(rest),
         "chaos" => chaos(rest),
         "swap" => swap(rest),
+        "everything" => everything::run(rest),
         "clients" => clients(rest),
         "plants" => plants(rest),
         "bench" => bench(rest),

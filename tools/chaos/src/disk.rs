@@ -6,6 +6,9 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use cetera_testbed::shell;
 
 use crate::sandbox::SmallDisk;
 
@@ -88,6 +91,22 @@ impl Disk {
         self.dir.join("ballast")
     }
 
+    /// Returns whether the ballast file exists.
+    pub fn is_filled(&self) -> bool {
+        self.ballast().exists()
+    }
+
+    /// Changes the size of a tmpfs.
+    pub fn resize(&self, bytes: u64) -> Result<(), String> {
+        let options = format!("remount,size={bytes}");
+        shell::run(Command::new("mount").args(["--options-mode=ignore", "-o", &options]).arg(&self.dir)).map(drop)
+    }
+
+    /// Returns the total and the free bytes.
+    pub fn space(&self) -> Result<(u64, u64), String> {
+        File::open(&self.dir).and_then(|dir| space(&dir)).map_err(|error| format!("{}: {error}", self.dir.display()))
+    }
+
     /// Allocates all free space except `leave` bytes.
     pub fn fill(&self, leave: u64) -> Result<(), String> {
         self.take_free(leave).map_err(|error| format!("filling {}: {error}", self.dir.display()))
@@ -95,15 +114,7 @@ impl Disk {
 
     fn take_free(&self, leave: u64) -> io::Result<()> {
         let ballast = File::options().create(true).append(true).open(self.ballast())?;
-        let mut stat = std::mem::MaybeUninit::<libc::statvfs>::uninit();
-        // SAFETY: the pointer is valid for a `statvfs`, which is read only if the call succeeds.
-        let stat = unsafe {
-            match libc::fstatvfs(ballast.as_raw_fd(), stat.as_mut_ptr()) {
-                0 => stat.assume_init(),
-                _ => return Err(io::Error::last_os_error()),
-            }
-        };
-        let take = (stat.f_bavail * stat.f_frsize).saturating_sub(leave);
+        let take = space(&ballast)?.1.saturating_sub(leave);
         if take == 0 {
             return Ok(());
         }
@@ -123,6 +134,18 @@ impl Disk {
             _ => Ok(()),
         }
     }
+}
+
+fn space(file: &File) -> io::Result<(u64, u64)> {
+    let mut stat = std::mem::MaybeUninit::<libc::statvfs>::uninit();
+    // SAFETY: the pointer is valid for a `statvfs`, which is read only if the call succeeds.
+    let stat = unsafe {
+        match libc::fstatvfs(file.as_raw_fd(), stat.as_mut_ptr()) {
+            0 => stat.assume_init(),
+            _ => return Err(io::Error::last_os_error()),
+        }
+    };
+    Ok((stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize))
 }
 
 /// Copies a directory recursively, to preserve the contents of a small disk.

@@ -12,6 +12,7 @@ pub mod backup;
 pub mod clients;
 pub mod conn;
 pub mod disk;
+pub mod everything;
 mod features;
 pub mod kind;
 pub mod links;

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, UNIX_EPOCH};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -15,6 +16,8 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 /// The client configuration, which all connections of the process share.
 static CONFIG: OnceLock<ClientConfig> = OnceLock::new();
 
+type Ca = CertifiedIssuer<'static, KeyPair>;
+
 /// A connection with or without TLS.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -26,6 +29,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 #[derive(Debug)]
 pub struct Certificates {
     dir: PathBuf,
+    ca: Arc<Ca>,
 }
 
 impl Certificates {
@@ -34,9 +38,32 @@ impl Certificates {
     /// # Errors
     /// If a file cannot be written, or the process already has certificates.
     pub fn create(dir: &Path) -> Result<Certificates, String> {
-        let config = generate(dir).map_err(|error| format!("cannot create certificates in {}: {error}", dir.display()));
-        CONFIG.set(config?).map_err(|_| "this process already has certificates")?;
-        Ok(Certificates { dir: dir.to_owned() })
+        let (config, ca) =
+            generate(dir).map_err(|error| format!("cannot create certificates in {}: {error}", dir.display()))?;
+        CONFIG.set(config).map_err(|_| "this process already has certificates")?;
+        Ok(Certificates { dir: dir.to_owned(), ca: Arc::new(ca) })
+    }
+
+    /// Has the same CA certify a new key for `name` at `host`. Replaces any files in the subdirectory `name`.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    pub fn issue(&self, name: &str, host: &str, lifetime: Duration) -> Result<Certificates, String> {
+        let dir = self.dir.join(name);
+        let write = || -> Result<(), Box<dyn std::error::Error>> {
+            let mut params = CertificateParams::new([host.to_owned()])?;
+            params.distinguished_name.push(DnType::CommonName, name);
+            params.not_after = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed()? + lifetime;
+            let key = KeyPair::generate()?;
+            Ok(save(&dir, &self.ca, &params.signed_by(&key, &self.ca)?, &key)?)
+        };
+        write().map_err(|error| format!("cannot issue a certificate in {}: {error}", dir.display()))?;
+        Ok(Certificates { dir, ca: Arc::clone(&self.ca) })
+    }
+
+    /// Returns the directory that contains `ca.pem`, `cert.pem` and `key.pem`.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// Returns the server flags that require mutual TLS from clients and peers.
@@ -78,7 +105,7 @@ pub async fn connect(address: &str, protocol: &str) -> io::Result<Box<dyn Stream
     Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(host, socket).await?))
 }
 
-fn generate(dir: &Path) -> Result<ClientConfig, Box<dyn std::error::Error>> {
+fn generate(dir: &Path) -> Result<(ClientConfig, Ca), Box<dyn std::error::Error>> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
@@ -86,15 +113,20 @@ fn generate(dir: &Path) -> Result<ClientConfig, Box<dyn std::error::Error>> {
     params.distinguished_name.push(DnType::CommonName, "root");
     let key = KeyPair::generate()?;
     let cert = params.signed_by(&key, &ca)?;
-    std::fs::create_dir_all(dir)?;
-    for (name, pem) in [("ca.pem", ca.pem()), ("cert.pem", cert.pem()), ("key.pem", key.serialize_pem())] {
-        std::fs::write(dir.join(name), pem)?;
-    }
+    save(dir, &ca, &cert, &key)?;
     let mut roots = RootCertStore::empty();
     roots.add(ca.der().clone())?;
     let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_client_auth_cert(vec![cert.der().clone()], PrivatePkcs8KeyDer::from(key.serialize_der()).into())?;
-    Ok(config)
+    Ok((config, ca))
+}
+
+fn save(dir: &Path, ca: &Ca, cert: &rcgen::Certificate, key: &KeyPair) -> io::Result<()> {
+    std::fs::create_dir_all(dir)?;
+    for (name, pem) in [("ca.pem", ca.pem()), ("cert.pem", cert.pem()), ("key.pem", key.serialize_pem())] {
+        std::fs::write(dir.join(name), pem)?;
+    }
+    Ok(())
 }

@@ -8,7 +8,7 @@ use super::plan::{Step, Tier};
 use crate::platform::Linux;
 use crate::shell::{self, Result, conformance, script};
 use crate::workspace::GATE;
-use crate::{compat, console, targets};
+use crate::{compat, console, everything, targets};
 
 /// The oldest etcd that can share a cluster with Cetera.
 const OLD_ETCD: &str = "3.6.14";
@@ -59,6 +59,7 @@ pub(super) const TIER: Tier = Tier {
         }),
         Step::new("release", Alone, || with_packages(&IMAGE_PACKAGES, release)),
         Step::new("file-systems", Alone, || with_packages(&FILE_SYSTEM_PACKAGES, file_systems)),
+        Step::new("everything", Alone, || everything::run(&[])),
         Step::new("arm64", Alone, || with_packages(&["qemu-aarch64:qemu-user"], arm64)),
         Step::new("windows", Alone, targets::windows),
         Step::new("macos", Alone, targets::macos),
