@@ -6,8 +6,8 @@
 //!
 //! Invariant: canceling an RPC removes it from the queue without affecting other RPCs that share its lease, such as the
 //! retry of a client that lost its connection. Each RPC therefore writes the key, even if it already exists, and
-//! deletes it only if it is unchanged since that write. A deletion that fails, for example because there is no leader,
-//! is retried. As a last resort, the key disappears when its lease expires.
+//! deletes it only if it is unchanged since that write. If the outcome of the write is unknown, the key may be another
+//! RPC's, so it remains until its lease expires. A deletion that fails, for example without a leader, is retried.
 //!
 //! Invariant: a waiter reaches the front only if its user could still join the queue. Its token may expire.
 
@@ -68,6 +68,8 @@ pub(crate) struct WaitQueue {
     checked_auth: (bool, u64),
     /// Maps a waiter's internal RPC to the client's RPC.
     client_calls: IdMap<CallId>,
+    /// The waiters that were canceled while putting their keys, by internal RPC. Its response says what to delete.
+    abandoned: IdMap<Waiter>,
     /// Cleanup requests in flight, keyed by internal RPC.
     cleanups_in_flight: IdMap<Cleanup>,
     /// Cleanup requests to retry at the next tick.
@@ -111,10 +113,8 @@ struct Waiter {
 
 enum Stage {
     Granting,
-    /// Putting the key. As far as this member knows, an existing key was written at or before revision `known`.
-    Enqueuing {
-        known: i64,
-    },
+    /// Putting the key.
+    Enqueuing,
     FindingPredecessor(Enqueued),
     /// Waiting for the deletion of the predecessor's key or its own.
     Watching(Enqueued),
@@ -153,6 +153,7 @@ impl WaitQueue {
             ticks: 0,
             checked_auth: (false, 0),
             client_calls: IdMap::default(),
+            abandoned: IdMap::default(),
             cleanups_in_flight: IdMap::default(),
             cleanup_retries: Vec::new(),
             cleanup_bytes: 0,
@@ -205,6 +206,16 @@ impl WaitQueue {
             self.on_cleanup_output(cleanup, &output);
             return None;
         }
+        if let Some(mut waiter) = self.abandoned.remove(&internal_call) {
+            if let CallOutput::Message(body) = output
+                && let Ok(TxnResponse { succeeded: true, header: Some(header), .. }) = TxnResponse::decode(body)
+            {
+                let written = header.revision;
+                waiter.stage = Stage::FindingPredecessor(Enqueued { created: written, written, header });
+                self.remove(cx, &waiter);
+            }
+            return None;
+        }
         // Ignore the final status of an internal RPC whose response has already been handled.
         let call = *self.client_calls.get(&internal_call)?;
         let waiter = self.waiters.get_mut(&call).expect("an internal RPC belongs to a queued waiter");
@@ -240,6 +251,10 @@ impl WaitQueue {
     pub(crate) fn cancel<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let waiter = if let Some(waiter) = self.waiters.remove(&call) {
             self.client_calls.remove(&waiter.internal_call);
+            if matches!(waiter.stage, Stage::Enqueuing) && !waiter.is_own_lease {
+                self.abandoned.insert(waiter.internal_call, waiter);
+                return;
+            }
             cx.cancel_internal(waiter.internal_call);
             waiter
         } else {
@@ -285,10 +300,9 @@ impl WaitQueue {
     /// key was deleted.
     fn failed<N: NodeAccess>(&mut self, cx: &mut Context<N>, waiter: &Waiter, status: Option<Status>) -> Status {
         cx.cancel_internal(waiter.internal_call);
-        let begins = matches!(waiter.stage, Stage::Granting | Stage::Enqueuing { .. });
-        // A rejected request wrote nothing, but one that timed out may have.
-        let is_rejected = begins && status.as_ref().is_some_and(|status| status.code != Code::Unavailable as u32);
-        if waiter.is_own_lease && !matches!(waiter.stage, Stage::Granting) || !is_rejected {
+        // A rejected grant wrote nothing, but one that timed out may have.
+        let is_rejected = status.as_ref().is_some_and(|status| status.code != Code::Unavailable as u32);
+        if !(is_rejected && matches!(waiter.stage, Stage::Granting)) {
             self.remove(cx, waiter);
         }
         status.map_or_else(|| other(Code::Unknown, self.expired_message), Status::without_code)
@@ -338,7 +352,7 @@ impl Waiter {
     /// Checks that a queued waiter's user could still join the queue. The reads that it makes while it waits would not
     /// reveal a lost write permission.
     fn check_permissions<N: NodeAccess>(&self, cx: &Context<N>) -> Result<(), Error> {
-        if !cx.published.auth.is_enabled() || matches!(self.stage, Stage::Granting | Stage::Enqueuing { .. }) {
+        if !cx.published.auth.is_enabled() || matches!(self.stage, Stage::Granting | Stage::Enqueuing) {
             return Ok(());
         }
         cx.check(&self.caller, Requirement::Read { key: &self.prefix, range_end: &range_end_of(&self.prefix) })
@@ -354,7 +368,7 @@ impl Waiter {
                 self.internal_call = self.put_key(cx, service);
                 Ok(None)
             }
-            Stage::Enqueuing { .. } => self.on_enqueued(cx, service, read(body)?),
+            Stage::Enqueuing => self.on_enqueued(cx, service, read(body)?),
             Stage::FindingPredecessor(enqueued) => self.on_predecessor(cx, service, enqueued, read(body)?),
             Stage::Watching(enqueued) => self.on_watch_response(cx, service, enqueued, &read(body)?),
             Stage::Acquired(_) | Stage::Held => unreachable!("the waiter has already left the queue"),
@@ -362,7 +376,7 @@ impl Waiter {
     }
 
     fn put_key<N: NodeAccess>(&mut self, cx: &mut Context<N>, service: ServiceId) -> CallId {
-        self.stage = Stage::Enqueuing { known: cx.published.view.revision() };
+        self.stage = Stage::Enqueuing;
         let new = PutRequest {
             key: self.key.clone(),
             value: self.value.clone().unwrap_or_default(),
@@ -476,12 +490,7 @@ impl Waiter {
             Stage::FindingPredecessor(enqueued) | Stage::Watching(enqueued) | Stage::Acquired(enqueued) => {
                 vec![compare(&self.key, CompareResult::Equal, TargetUnion::ModRevision(enqueued.written))]
             }
-            // Delete the key only if it is new and no other RPC has written it since.
-            Stage::Enqueuing { known } => vec![
-                compare(&self.key, CompareResult::Greater, TargetUnion::CreateRevision(known)),
-                compare(&self.key, CompareResult::Equal, TargetUnion::Version(1)),
-            ],
-            Stage::Granting | Stage::Held => return None,
+            Stage::Granting | Stage::Enqueuing | Stage::Held => return None,
         };
         let txn = TxnRequest { compare, success: vec![delete(&self.key)], ..TxnRequest::default() };
         Some(Cleanup { method: MethodId::Txn, request: txn.encode_to_vec().into() })

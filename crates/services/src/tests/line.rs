@@ -63,6 +63,18 @@ impl Harness {
         self.turn();
     }
 
+    /// Drops the pending proposal, and reports a timeout for it.
+    fn time_out_proposal(&mut self) {
+        let proposal = {
+            let mut inner = self.node.0.borrow_mut();
+            let at = inner.events.iter().position(|event| matches!(event, Event::Propose(_))).expect("a proposal");
+            let Event::Propose(proposals) = inner.events.remove(at) else { unreachable!() };
+            proposals.into_iter().next().expect("one")
+        };
+        let rejected = Reply::Rejected(cetera_node::event::Rejection::Timeout);
+        self.frontend.turn(&mut vec![Mail::Reply(proposal.ticket, rejected)]);
+    }
+
     fn unlock(&mut self, key: Bytes) -> i64 {
         let unlocked: UnlockResponse = self.ok(UNLOCK, &UnlockRequest { key });
         unlocked.header.expect("a header").revision
@@ -199,19 +211,34 @@ fn a_failed_cleanup_is_retried() {
     harness.frontend.cancel(second);
     harness.frontend.turn(&mut Vec::new());
     // The node rejects the cleanup, as it does when there is no leader.
-    let proposal = {
-        let mut inner = harness.node.0.borrow_mut();
-        let at = inner.events.iter().position(|event| matches!(event, Event::Propose(_))).expect("the removal");
-        let Event::Propose(proposals) = inner.events.remove(at) else { unreachable!() };
-        proposals.into_iter().next().expect("one")
-    };
-    let rejected = Reply::Rejected(cetera_node::event::Rejection::Timeout);
-    harness.frontend.turn(&mut vec![Mail::Reply(proposal.ticket, rejected)]);
+    harness.time_out_proposal();
     harness.turn();
     assert_eq!(harness.queue("l/").len(), 2);
     harness.frontend.tick(1);
     harness.turn();
     assert_eq!(harness.queue("l/"), [("l/1".into(), 2)]);
+}
+
+/// The member is cut off, so the client acquires the lock with the same lease through another one.
+#[test]
+fn a_request_whose_put_was_lost_does_not_delete_the_key_of_its_retry() {
+    for is_canceled in [false, true] {
+        let mut harness = Harness::new();
+        harness.grant([1]);
+        let lost = harness.frontend.call(LOCK, &lock(1));
+        harness.frontend.turn(&mut Vec::new());
+        if is_canceled {
+            harness.frontend.cancel(lost);
+            harness.frontend.turn(&mut Vec::new());
+        }
+        while harness.node.0.borrow().events.iter().any(|event| matches!(event, Event::Propose(_))) {
+            harness.time_out_proposal();
+        }
+        let held: LockResponse = harness.ok(LOCK, &lock(1));
+        harness.frontend.tick(1);
+        harness.turn();
+        assert_eq!(harness.queue("l/"), [(held.key, 2)], "canceled: {is_canceled}");
+    }
 }
 
 #[test]
