@@ -21,6 +21,8 @@ pub(super) struct LaterRecord {
     /// Index into the segments of the source.
     segment: usize,
     location: Location,
+    /// It is the last intact record of a damaged segment.
+    pub(super) precedes_damage: bool,
 }
 
 impl LaterRecord {
@@ -52,7 +54,7 @@ pub(super) fn find(
     for (segment, stored) in source.segments.iter().enumerate() {
         let each = |found: Salvaged<'_>| match found {
             Salvaged::Record(Record { revision, .. }, location) if revision.main > after => {
-                records.push(LaterRecord { revision, segment, location });
+                records.push(LaterRecord { revision, segment, location, precedes_damage: false });
             }
             Salvaged::Undecodable { revision, key, offset } if revision.main > after => {
                 let (key, main, path) = (key.escape_ascii(), revision.main, stored.path.display());
@@ -66,6 +68,9 @@ pub(super) fn find(
         };
         let file = stored.file.as_ref();
         let scanned = if is_only_copy { search_segment(file, each) } else { salvage_segment(file, each) };
+        if let Some(last) = records.last_mut().filter(|it| it.segment == segment) {
+            last.precedes_damage = !matches!(scanned, Ok(None));
+        }
         match scanned {
             Ok(None) => {}
             Ok(Some(offset)) => problems.push(format!(

@@ -57,7 +57,11 @@ pub(super) fn report(source: &Source, base: Option<i64>, later: &[LaterRecord], 
 }
 
 fn has_gap(one: &LaterRecord, next: &LaterRecord) -> bool {
-    if one.shares_segment(next) { !one.adjoins(next) } else { !one.revision.is_followed_by(next.revision) }
+    if one.shares_segment(next) {
+        !one.adjoins(next)
+    } else {
+        one.precedes_damage || !one.revision.is_followed_by(next.revision)
+    }
 }
 
 fn quoted_key(source: &Source, record: &LaterRecord) -> String {

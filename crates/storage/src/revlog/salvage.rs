@@ -173,7 +173,9 @@ fn name_skipped(
                 {
                     Revision::new(previous.main, previous.sub + 1)
                 }
-                Some(next) if previous == Revision::default() => Revision::new(next.main - i64::from(next.sub == 0), 0),
+                Some(next) if previous == Revision::default() && next.sub > 0 => Revision::new(next.main, next.sub - 1),
+                // The transaction may begin in the previous segment, so its sub revision must not be a real one.
+                Some(next) if previous == Revision::default() => Revision::new(next.main - 1, u32::MAX.into()),
                 _ => Revision::new(previous.main.saturating_add(1), 0),
             };
             each(Salvaged::Undecodable { revision: previous, key, offset: offset + at as u64 });
