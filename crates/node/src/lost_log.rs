@@ -3,7 +3,7 @@
 //! The member skips to a term beyond any that it is likely to have forgotten. That voids its lost votes, and ends the
 //! term of a leader that remembers its lost entries. Until its log reaches that term, it counts as
 //! [behind](crate::standing): it neither campaigns nor votes. The other voters therefore elect the next leader without
-//! it, and one of them has each committed entry.
+//! it, and one of them has each committed entry. The member then awaits that leader's term, in case it has lost more.
 
 use std::io;
 use std::path::Path;
@@ -20,7 +20,12 @@ pub(crate) const PROBLEM: &str = "the write-ahead log has lost its end, so ackno
 
 /// Durably records a loss. `term` is the highest in the remaining data.
 pub(crate) fn record(vfs: &dyn Vfs, member: &Path, term: u64) -> io::Result<()> {
-    match vfs.create(&member.join(name(term + TERMS_MAX))) {
+    await_term(vfs, member, term + TERMS_MAX)
+}
+
+/// Durably records that the log is incomplete until it reaches `term`.
+pub(crate) fn await_term(vfs: &dyn Vfs, member: &Path, term: u64) -> io::Result<()> {
+    match vfs.create(&member.join(name(term))) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         _ => vfs.sync_dir(member),
     }

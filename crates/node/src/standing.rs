@@ -165,6 +165,11 @@ impl Evidence {
         last_term < self.after_loss.0
     }
 
+    /// Raises the term that such a log must reach.
+    pub(crate) fn await_term(&mut self, term: u64) {
+        self.after_loss = Position(term, 0);
+    }
+
     /// Takes the stamp of an accepted message from a member.
     pub(crate) fn heard(&mut self, member: u64, stamp: &HistoryStamp) {
         let applied = Position(stamp.epoch.map_or(0, |epoch| epoch.term), stamp.applied_index);

@@ -33,6 +33,11 @@ impl HistoryFile {
         parse(&bytes).map(Some).ok_or_else(|| self.named(&io::Error::new(io::ErrorKind::InvalidData, corrupt)))
     }
 
+    /// See [`crate::lost_log::await_term`].
+    pub(crate) fn write_awaited_term(&self, term: u64) -> io::Result<()> {
+        crate::lost_log::await_term(self.vfs.as_ref(), &self.member_dir, term)
+    }
+
     /// Replaces the file atomically and durably.
     pub(crate) fn write(&self, history: History) -> io::Result<()> {
         replace_file(self.vfs.as_ref(), &self.member_dir, NAME, line(history).as_bytes())

@@ -33,6 +33,8 @@ pub(crate) struct Peers {
     file: HistoryFile,
     /// The history has changed since the file was written.
     unsaved: bool,
+    /// A new term for a log that has lost its end to reach, until it is saved.
+    awaited_term: Option<u64>,
     /// A supersession that is not in the directory yet, and the earliest time for the next attempt to write it.
     unrecorded: Option<(Arc<Stop>, u64)>,
     /// Members of other histories, and when each conflict was last seen.
@@ -63,6 +65,7 @@ impl Peers {
             history,
             file,
             unsaved: false,
+            awaited_term: None,
             unrecorded: None,
             conflicts: BTreeMap::new(),
             started,
@@ -218,7 +221,13 @@ impl Peers {
 
     /// Makes a changed history durable. This happens once or twice in the lifetime of a data directory.
     pub(crate) fn save(&mut self) -> io::Result<()> {
+        self.awaited_term.take().map_or(Ok(()), |term| self.file.write_awaited_term(term))?;
         if std::mem::take(&mut self.unsaved) { self.file.write(self.history) } else { Ok(()) }
+    }
+
+    /// Has the next save record the term that a log which has lost its end must reach.
+    pub(crate) fn await_term(&mut self, term: u64) {
+        self.awaited_term = Some(term);
     }
 
     /// Has the next review record a supersession in the data directory.

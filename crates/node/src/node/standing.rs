@@ -93,6 +93,11 @@ impl Node {
             MessageType::MsgHeartbeat if message.commit > self.group.last_index() && has_lost() => {
                 self.group.raise_term(message.term + 1);
             }
+            // Every lost entry that was committed precedes this leader's first one.
+            MessageType::MsgApp if !self.evidence.lacks_lost_entries(message.term.saturating_sub(1)) && has_lost() => {
+                self.evidence.await_term(message.term);
+                self.peers.await_term(message.term);
+            }
             MessageType::MsgPreVote | MessageType::MsgVote if has_lost() => return false,
             // Without `auto`, the group stops the member, because only an operator can replace it.
             MessageType::MsgHeartbeat

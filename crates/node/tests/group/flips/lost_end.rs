@@ -108,5 +108,8 @@ fn a_member_is_repaired_if_it_has_lost_the_terms_that_another_repair_skipped() {
         cluster.start(damaged);
         cluster.tick(150);
         assert!(!cluster.published(damaged).fenced && cluster.value(damaged, "key").is_some());
+        // A restart during the repair would have waited for the new leader's term too.
+        let marker = format!("lost-log.{:016x}", cluster.published(damaged).term);
+        assert!(cluster.hosts[damaged].vfs.list("/data/member".as_ref()).expect("a directory").contains(&marker));
     }
 }
