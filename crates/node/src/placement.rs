@@ -224,15 +224,17 @@ impl Placement {
         let has_lasted = self.evidence_ms[&successor.member] >= limits::HANDOVER_EVIDENCE_MS;
         self.is_contested |= has_lasted && now_ms < self.tenure_end_ms();
         // Each failed transfer has held up writes for an election timeout.
-        let retry_ms = self.attempted_ms + limits::HANDOVER_RETRY_MS * ((1 << self.attempts.min(6)) - 1);
+        let retry_after = |first_ms: u64| self.attempted_ms + first_ms * ((1 << self.attempts.min(6)) - 1);
+        let retry_ms = retry_after(limits::HANDOVER_RETRY_MS);
         let is_due = match reason {
             Reason::Disk => {
                 let elections = if leader.is_hung() { limits::STALL_ELECTIONS } else { limits::HANDOVER_ELECTIONS };
                 now_ms >= self.since_ms.max(self.attempted_ms) + elections * rules.election_ms
             }
+            // Puts may be failing meanwhile.
             Reason::Space => {
                 self.evidence_ms[&successor.member] >= rules.election_ms.min(limits::HANDOVER_EVIDENCE_MS)
-                    && now_ms >= retry_ms
+                    && now_ms >= retry_after(2 * rules.election_ms)
             }
             Reason::Reach | Reason::Stalled => has_lasted && now_ms >= retry_ms,
             // The duty is not performed meanwhile, so a long streak must not postpone this.
