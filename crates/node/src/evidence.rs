@@ -145,6 +145,10 @@ pub(crate) fn reserve_marker(vfs: &dyn Vfs, member: &Path) {
     _ = vfs.create(&member.join(SPARE_MARKER));
 }
 
+pub(crate) fn has_spare_marker(vfs: &dyn Vfs, member: &Path) -> bool {
+    vfs.open_read_only(&member.join(SPARE_MARKER)).is_ok()
+}
+
 /// Returns the numbers of the revision logs that are marked as bad.
 pub fn marked(vfs: &dyn Vfs, member: &Path) -> io::Result<Vec<u32>> {
     let number = |name: &String| u32::from_str_radix(name.strip_prefix(DIRECTORY)?.strip_prefix('.')?, 16).ok();

@@ -300,9 +300,15 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let Some((mut wal, recovered, first_start)) = open_wal(vfs, &data_dir, &start, index, make, &mut corrected)? else {
         return Ok(None);
     };
-    evidence::reserve_marker(vfs.as_ref(), data_dir.member_dir());
     ownership::bind(vfs.as_ref(), dir, dir, wal.epoch(), start.nonce)?;
     let metadata = Metadata::decode(recovered.metadata.clone()).map_err(storage)?;
+    // Older releases leave neither a spare marker nor a forward seal, and a full segment may have had a successor.
+    if wal.remaining_bytes() < start.wal.segment_bytes / 8
+        && !evidence::has_spare_marker(vfs.as_ref(), data_dir.member_dir())
+    {
+        verify::log_end(vfs, &data_dir, &start, &wal.reader(), metadata.node_id)?;
+    }
+    evidence::reserve_marker(vfs.as_ref(), data_dir.member_dir());
     let mut corrupt = Corruption { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
     let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
     let stored_history = history_file.read().map_err(|error| damage::of_io(&error, &error))?;

@@ -8,13 +8,13 @@ use cetera_state::State;
 use cetera_storage::checkpoint::{self, CheckpointReader};
 use cetera_storage::compression::Compression;
 use cetera_storage::datadir::DataDir;
-use cetera_storage::revlog::{LogError, RevLog, is_segment_name};
+use cetera_storage::revlog::{LogError, RevLog, is_segment_name, scan_segment};
 use cetera_storage::vfs::{OverlayVfs, Vfs};
 use cetera_storage::wal::WalReader;
 
-use super::{Start, StartError, damage, load, storage};
-use crate::history;
+use super::{Corruption, Start, StartError, damage, load, replay, storage};
 use crate::replay::{Unannotated, each_logged, replay_entry};
+use crate::{history, lost_log};
 
 /// Returns the first error in the newest records, or an error in an older one if the later entries cannot be applied.
 /// That includes the entries above the saved commit index, because it lags.
@@ -46,6 +46,37 @@ pub(super) fn records(
     // Both checks read more than the replay does.
     let found = found.map_err(damage::of_wal)?.flatten();
     Ok(found.filter(|_| dry_run(vfs, data_dir, start, wal, member_id).is_err()))
+}
+
+/// Fails if the revision log of a sole voter has more revisions than the entries in `wal` can have made. Only a member
+/// with other voters applies entries before it has synced them.
+pub(super) fn log_end(
+    vfs: &Arc<dyn Vfs>,
+    data_dir: &DataDir,
+    start: &Start,
+    wal: &WalReader,
+    member_id: u64,
+) -> Result<(), StartError> {
+    let reader = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(storage)?;
+    let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
+    let mut state = load(vfs, &dir, start, reader)?;
+    let highest = state.revision().saturating_add_unsigned(wal.range().1.saturating_sub(state.applied_index()));
+    let mut names = vfs.list(&dir).unwrap_or_default();
+    names.retain(|name| is_segment_name(name));
+    names.sort();
+    let mut is_ahead = false;
+    // The newest segments may be those of a rewrite. Damage is reported by the other checks.
+    for file in names.iter().rev().take(4).filter_map(|name| vfs.open_read_only(&dir.join(name)).ok()) {
+        _ = scan_segment(file.as_ref(), |record, _| is_ahead |= record.revision.main > highest);
+    }
+    if !is_ahead || !wal.continues(state.applied_index(), state.applied_term()) {
+        return Ok(());
+    }
+    // After corruption, a replay applies only the membership changes.
+    let problem = || storage(format_args!("{}: {}", data_dir.wal_dir().display(), lost_log::PROBLEM));
+    let mut corrupt = Corruption { found: Some(problem()), member_id, is_final: false };
+    replay(&mut state, wal, u64::MAX, &mut Unannotated::new(wal, member_id, start.etcd_flags), &mut corrupt, |_| ())?;
+    corrupt.note(&state, problem())
 }
 
 /// Replays every entry after the checkpoint in memory.
