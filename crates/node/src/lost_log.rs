@@ -18,6 +18,10 @@ const TERMS_MAX: u64 = 100;
 
 pub(crate) const PROBLEM: &str = "the write-ahead log has lost its end, so acknowledged writes may be missing";
 
+/// Explains why such a member has stopped.
+pub(crate) const NO_REPAIR: &str = "Its write-ahead log has lost its end, and too few intact voters remain to repair \
+    it. Its files may hold later revisions than the status shows for any member.";
+
 /// Durably records a loss. `term` is the highest in the remaining data.
 pub(crate) fn record(vfs: &dyn Vfs, member: &Path, term: u64) -> io::Result<()> {
     await_term(vfs, member, term + TERMS_MAX)

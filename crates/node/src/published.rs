@@ -63,6 +63,8 @@ pub struct Facts {
     pub snapshot_lacks_bytes: u64,
     /// It has halted for lack of space, and now has some.
     pub can_reopen: bool,
+    /// A compaction or a rewrite is about to free space.
+    pub is_reclaiming: bool,
     /// See [`crate::space::Budget::reserve`].
     pub reserve_bytes: u64,
     /// The largest quota that a quorum of voters has, and a voter with that quota. `None` if too few have reported.

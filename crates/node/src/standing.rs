@@ -330,9 +330,11 @@ fn outdated(evidence: &Evidence, own: &Own) -> Option<Stop> {
     if !is_voter || 2 * (behind + 1) <= others + 1 || others > 0 && own.elapsed_ms < own.stranded_ms {
         return None;
     }
+    if evidence.after_loss > own.last {
+        return Some(Stop { cause: Cause::Outdated, newer: own.history, explanation: lost_log::NO_REPAIR.to_owned() });
+    }
     let newer = match evidence.archived(own).filter(|end| position(end) > own.last) {
         Some(end) => format!("backup timeline {} has revision {}", end.timeline, end.revision),
-        None if evidence.after_loss > own.last => lost_log::PROBLEM.to_owned(),
         None if evidence.relayed() == SUCCEEDED => "another member knows of a later restore or recovery".to_owned(),
         None if evidence.relayed() > own.last => format!("the backup archive has entry {}", evidence.relayed().1),
         None => format!("another member has applied entry {}", evidence.committed.1),

@@ -162,8 +162,10 @@ impl Forecaster {
         let history_percent = (100 * history / bytes.max(1)) as u32;
         let quota = self.quota_bytes.filter(|_| published.alarms.is_empty());
         let quota = quota.and_then(|quota| self.quota_warning(quota, bytes, history));
-        let warnings =
-            quota.into_iter().chain(self.disk_warning(now, published.retained_log_bytes, 2 * history > bytes));
+        let disk = self.disk_warning(now, published.retained_log_bytes, 2 * history > bytes);
+        // Until it is reclaimed, the store's garbage looks like other files.
+        let disk = disk.filter(|it| it.is_store || it.seconds_left.is_none() || !published.facts.is_reclaiming);
+        let warnings = quota.into_iter().chain(disk);
         let (saved, (_, is_automatic)) = (published.view.saved_bytes(), crate::metrics::backup_flags());
         let warnings = warnings.chain(self.restore_warning(bytes, saved, is_automatic));
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();

@@ -139,6 +139,15 @@ impl ForceRequest {
         if own.is_lost {
             return ForceRequest::Ignore("its data directory was lost".to_owned());
         }
+        // The request would otherwise wait, and take effect when the members are stopped for a salvage.
+        if let Some(damaged) =
+            others.clone().chain([own]).find(|it| it.is_fenced && it.is_stopped && it.shares_history(own))
+        {
+            return ForceRequest::Ignore(format!(
+                "{} is damaged, and a salvage may find newer data in it",
+                damaged.label()
+            ));
+        }
         let is_better =
             |it: &&Report| it.is_forcing && it.shares_history(own) && it.can_be_forced() && it.rank() > own.rank();
         match others.find(is_better) {

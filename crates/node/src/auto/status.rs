@@ -383,6 +383,10 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>
     let is_impaired = |voter: &&&Listed| {
         holders.clone().any(|it| it.member_id == voter.id && !it.is_lost && it.problems().iter().any(has_fault))
     };
+    let is_left_behind = |it: &Report| {
+        let has = |condition| it.conditions().contains(condition);
+        it.is_migrating && has(Condition::Stale) && (has(Condition::DiskBehind) || has(Condition::SnapshotSpace))
+    };
     let stalls = describe_stalls(holders.clone());
     let summary = if up > total / 2 && up - voters.iter().filter(is_impaired).count() <= total / 2 {
         findings.push(outage("No write can commit until a majority of the voting members works.".to_owned()));
@@ -391,6 +395,10 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>
         findings.push(outage(Condition::NoQuorum.row().message.to_owned()));
         findings.extend(stalls);
         "The cluster is not available: log entries do not get through between its members.".to_owned()
+    } else if up > total / 2 && holders.clone().all(is_left_behind) {
+        let text = "Run `etcdctl endpoint health --cluster` to check the etcd members.".to_owned();
+        findings.push(Finding::new(Condition::Migrating, text));
+        "The cluster has a leader, but only its etcd members can tell whether it is available.".to_owned()
     } else if up > total / 2 || total == 0 {
         findings.push(outage("If that lasts, check the network between the members, and their disks.".to_owned()));
         "The cluster is not available: it is electing a leader.".to_owned()
@@ -488,5 +496,16 @@ mod tests {
             );
             assert!(format!("{status:?}").contains(text), "{status:?}");
         }
+    }
+
+    #[test]
+    fn a_full_member_among_etcd_members_does_not_claim_an_outage() {
+        let mut own = Report { is_migrating: true, ..member(1, 0) };
+        own.add(Finding::own(Condition::Stale));
+        own.add(Finding::own(Condition::DiskBehind));
+        let mut survey = Survey::default();
+        (2..=3).for_each(|id| survey.insert(format!("http://m{id}:1"), Err(Silence::Unsupported)));
+        let status = Status::of(&own, &survey);
+        assert!(!status.is_healthy && status.summary.starts_with("The cluster has a leader"), "{status:?}");
     }
 }

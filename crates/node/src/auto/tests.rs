@@ -386,6 +386,8 @@ fn of_the_members_that_are_asked_to_force_only_the_best_one_does() {
     assert_eq!(decide(&[asked(1, 8), Report { is_forcing: false, ..asked(2, 9) }])[0], ForceRequest::Apply);
     let forced = Report { leader: 2, branch: 1, ..asked(2, 9) };
     assert!(matches!(decide(&[asked(1, 9), forced])[0], ForceRequest::Ignore(_)));
+    let damaged = Report { is_fenced: true, is_stopped: true, ..asked(2, 8) };
+    assert!(matches!(decide(&[asked(1, 9), damaged]), [ForceRequest::Ignore(_), ForceRequest::Ignore(_)]));
 }
 
 #[test]

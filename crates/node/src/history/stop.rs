@@ -26,6 +26,10 @@ impl Stop {
     /// Says how to continue with either side.
     pub fn remedy(&self) -> &'static str {
         match self.cause {
+            Cause::Outdated if self.explanation == crate::lost_log::NO_REPAIR => {
+                "Stop all members, run `cetera util snapshot salvage DATA_DIR FILE` on each, and restore the file with \
+                 the highest revision, or a backup if that is as new. Do not use force-new-cluster."
+            }
             Cause::Outdated => {
                 "Start a member that has the newer data, or restore the backup. To continue without the newer writes, \
                  use force-new-cluster on one member."

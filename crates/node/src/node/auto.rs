@@ -90,6 +90,11 @@ impl Node {
             if condition == Condition::SnapshotSpace {
                 let bytes = self.published.facts.snapshot_lacks_bytes;
                 finding.text += &format!(" It needs {bytes} more bytes ({} MiB).", bytes.div_ceil(1 << 20));
+            } else if condition == Condition::Fenced && self.leader() == 0 {
+                finding.text = format!(
+                    "{} A repair needs a leader. If none can be elected, salvage each member before you choose a copy.",
+                    condition.row().message
+                );
             } else if condition == Condition::DiskFull {
                 let (store, reserve) = (self.state.store(), self.space.account.budget.reserve());
                 let is_empty =
@@ -97,6 +102,9 @@ impl Node {
                 // Nothing is reclaimed before a checkpoint, which needs all records on disk.
                 if is_empty || store.log().usage().lacks_space {
                     finding.text = format!("{} {}", condition.row().message, Condition::DiskBehind.row().remedy);
+                }
+                if self.has_slices() {
+                    finding.text += " A compaction is running, and may free enough.";
                 }
                 if report.free_bytes.is_some_and(|free| free <= reserve) {
                     finding.text += &format!(" Its reserve of {} MiB must stay free.", reserve.div_ceil(1 << 20));

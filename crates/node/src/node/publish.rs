@@ -85,6 +85,7 @@ impl Node {
             is_behind_for_space: self.space.own.is_behind,
             snapshot_lacks_bytes: self.space.own.snapshot_lacks_bytes,
             can_reopen: self.space.can_reopen(self.now_ms),
+            is_reclaiming: self.has_slices() || self.space.account.is_copying(),
             reserve_bytes: self.space.account.budget.reserve(),
             voters_quota: self.space.voters_quota,
             is_disk_slow: self.disks.is_slow(),

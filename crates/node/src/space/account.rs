@@ -131,6 +131,11 @@ impl Account {
         }
     }
 
+    /// Returns whether a copy is running or awaits its checkpoint.
+    pub(crate) fn is_copying(&self) -> bool {
+        self.usage.planned > self.settled
+    }
+
     fn lent_bytes(&self, now_ms: u64) -> u64 {
         if now_ms < self.lent.1 { self.lent.0 } else { 0 }
     }
@@ -168,7 +173,7 @@ impl Account {
     fn unpromised(&self) -> u64 {
         let uncopied = self.usage.planned.saturating_sub(self.copied.0.max(self.settled));
         let logged = self.usage.appended.saturating_sub(self.appended.0);
-        let is_busy = self.is_checkpointing || self.usage.planned > self.settled;
+        let is_busy = self.is_checkpointing || self.is_copying();
         self.free().saturating_sub(if is_busy { uncopied + logged + self.budget.for_step() } else { 0 })
     }
 

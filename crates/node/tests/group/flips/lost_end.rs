@@ -113,3 +113,42 @@ fn a_member_is_repaired_if_it_has_lost_the_terms_that_another_repair_skipped() {
         assert!(cluster.hosts[damaged].vfs.list("/data/member".as_ref()).expect("a directory").contains(&marker));
     }
 }
+
+#[test]
+fn the_remedy_for_a_majority_that_lost_its_end_is_a_salvage() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect(None);
+    cluster.put(leader, "key", "acknowledged");
+    cluster.tick(3);
+    (0..3).for_each(|at| cluster.stop(at));
+    (0..2).for_each(|at| cluster.hosts[at].vfs = losses(&cluster.hosts[at].vfs).swap_remove(0));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.tick(300);
+    let stop = cluster.published(0).history.stop.clone().expect("it cannot be repaired");
+    assert!(stop.remedy().contains("snapshot salvage"), "{stop:?}");
+}
+
+#[test]
+fn a_sole_member_notices_the_deleted_segments_of_an_older_release() {
+    let mut cluster = Cluster::with_checkpoints(1, 1 << 30);
+    let leader = cluster.elect(None);
+    let segments = |disk: &MemoryVfs| -> Vec<_> {
+        files(disk, WAL).into_iter().filter(|(path, _)| path.extension().is_some_and(|it| it == "wal")).collect()
+    };
+    while segments(&cluster.hosts[0].vfs).len() < 4 {
+        cluster.put(leader, "key", "acknowledged");
+        cluster.tick(1);
+    }
+    let disk = copy(&cluster.hosts[0].vfs);
+    cluster.crash(0);
+    let found = segments(&disk);
+    found[1..].iter().for_each(|(path, _)| disk.remove(path).expect("a file"));
+    // That release wrote neither the forward seal nor the spare marker.
+    disk.flip(&found[0].0, found[0].1.len() as u64 - 64, 0xff);
+    disk.remove("/data/member/spare-marker".as_ref()).expect("a file");
+    cluster.hosts[0].vfs = disk;
+    for _ in 0..2 {
+        let error = cluster.try_start(0).expect_err("lost writes");
+        assert!(error.contains("has lost its end") && error.contains("snapshot salvage"), "{error}");
+    }
+}
