@@ -18,6 +18,8 @@ use crate::node_thread::NodeHandle;
 pub(crate) const STATUS_PATH: &str = "/cetera/status";
 /// Any client can request the status, so requests share one survey for this long.
 const STATUS_AGE_MAX: Duration = Duration::from_millis(500);
+/// The time for all surveys of one status. By default, `cetera status` waits five seconds.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(4500);
 /// The time that a survey allows for DNS lookups.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The same in every fourth survey of a series, so that a slow name server only delays it.
@@ -34,6 +36,8 @@ pub(crate) struct Overview {
     pub(crate) is_auto: bool,
     pub(crate) verifies_clients: bool,
     source: Mutex<Source>,
+    /// The peer URLs at which the applicant has found data. The list may omit them, as it does read replicas.
+    learned: Mutex<Vec<String>>,
     /// Set once, when the cluster can afford to lose another member.
     is_settled: AtomicBool,
     /// Set while this member could not elect the next leader with a voter that the leader reaches.
@@ -69,6 +73,10 @@ impl Overview {
         *self.source.lock().unwrap_or_else(PoisonError::into_inner) = source;
     }
 
+    pub(crate) fn set_learned(&self, urls: Vec<String>) {
+        *self.learned.lock().unwrap_or_else(PoisonError::into_inner) = urls;
+    }
+
     pub(crate) fn source(&self) -> Source {
         self.source.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -87,6 +95,7 @@ impl Overview {
         // A sole member's data may predate the rest of its cluster, which it then knows only as callers.
         let strangers = match self.source() {
             Source::Node(node) if own.is_stopped => node.stranger_urls(),
+            Source::Applicant(_) => self.learned.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             _ => Vec::new(),
         };
         let urls = own.members.iter().flat_map(|member| &member.peer_urls).chain(&self.listed).chain(&strangers);
@@ -150,7 +159,15 @@ impl Overview {
         // A request on a new TLS connection takes three round trips.
         let farthest_ms = own.members.iter().filter_map(|member| member.round_trip_ms).max().unwrap_or(0);
         let timeout = REPORT_TIMEOUT + (3 * Duration::from_millis(farthest_ms.into())).min(REPORT_TIMEOUT);
-        let (survey, _) = cetera_peer::auto::survey(self.other_urls(&own), timeout, timeout + LOOKUP_TIMEOUT);
+        let (started, mut survey) = (Instant::now(), Survey::default());
+        let (mut urls, mut asked) = (self.other_urls(&own), BTreeSet::new());
+        while !urls.is_empty()
+            && let Some(left) = STATUS_TIMEOUT.checked_sub(started.elapsed())
+        {
+            asked.extend(urls.iter().cloned());
+            survey.append(cetera_peer::auto::survey(urls, timeout, left.min(timeout + LOOKUP_TIMEOUT)).0);
+            urls = &Status::member_urls(&own, &survey) - &asked;
+        }
         let own = self.report()?;
         Some((Status::of(&own, &survey), own))
     }

@@ -3,6 +3,7 @@
 
 mod text;
 
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use cetera_etcd::Code;
@@ -192,7 +193,11 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
     let distrusts_older = reports.clone().any(|(_, it)| knows_of_hang(it));
     let (first, chosen) = reports.min_by_key(|(_, it)| {
         let is_older = it["findings"].is_null();
-        (is_older && distrusts_older, it["quorum"] != true, it["healthy"] == true, is_older)
+        // Without a quorum, the best advice comes from the endpoint that has compared the most copies.
+        let members = it["members"].as_array().into_iter().flatten();
+        let copies = members.filter(|member| !member["revision"].is_null()).count();
+        let outage = (it["quorum"] != true).then_some((Reverse(copies), it["cluster"].is_null()));
+        (is_older && distrusts_older, outage.is_some(), it["healthy"] == true, is_older, outage)
     })?;
     let is_other =
         |it: &Value| it["cluster"].is_string() && chosen["cluster"].is_string() && it["cluster"] != chosen["cluster"];
@@ -230,6 +235,21 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_endpoint_that_compared_the_most_copies_describes_an_outage() {
+        let status = |cluster: Option<&str>, second: Option<i64>| {
+            let members = json!([{"revision": 1}, {"revision": second}]);
+            json!({"cluster": cluster, "quorum": false, "summary": "", "members": members})
+        };
+        let (partial, empty, full) = (status(Some("a"), None), status(None, Some(2)), status(Some("a"), Some(2)));
+        let endpoint = String::new();
+        for (worse, better) in [(&partial, &empty), (&empty, &full)] {
+            for order in [[worse, better], [better, worse]] {
+                assert_eq!(combine(&order.map(|it| (&endpoint, Ok(it.clone())))).as_ref(), Some(better));
+            }
+        }
+    }
 
     #[test]
     fn a_status_is_healthy_only_if_every_endpoint_says_so_of_one_cluster() {

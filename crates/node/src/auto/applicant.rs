@@ -141,6 +141,11 @@ impl Applicant {
         self.listed_urls().chain(self.learned.keys()).chain(self.callers.keys()).chain(archived).cloned().collect()
     }
 
+    /// Returns the URLs of the members that it has seen with data, and of their leaders.
+    pub fn learned_urls(&self) -> Vec<String> {
+        self.learned.keys().cloned().collect()
+    }
+
     /// Returns whether the shell should read the backup, if there is one, and call [`Applicant::inspected`].
     pub fn needs_backup(&self) -> bool {
         self.needs_backup

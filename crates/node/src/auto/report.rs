@@ -264,6 +264,11 @@ impl Survey {
         self.0.insert(url, if is_misdirected { Err(Silence::Misdirected) } else { response });
     }
 
+    /// Adds the responses of a later survey.
+    pub fn append(&mut self, later: Survey) {
+        self.0.extend(later.0);
+    }
+
     /// Returns the report from any of a member's URLs.
     pub fn of(&self, urls: &[String]) -> Result<&Report, Silence> {
         let responses = urls.iter().filter_map(|url| self.0.get(url));

@@ -87,12 +87,18 @@ impl Status {
             it.has_quorum || it.leader != it.member_id && leader.is_some_and(|response| response.is_err())
         };
         let view = led.filter(is_usable).max_by_key(|report| (report.has_quorum, report.last_term)).copied();
+        let informed = view.unwrap_or_else(|| best_informed(own, survey));
         let mut related = reports.clone();
-        related.retain(|report| report.shares_history(view.unwrap_or(own)));
+        related.retain(|report| report.shares_history(informed));
         let (forecasts, are_of_keys): (Vec<_>, Vec<_>) = notices::warnings(&related).into_iter().unzip();
         let mut status = view.and_then(|view| with_quorum(view, &reports, survey, &forecasts)).unwrap_or_else(|| {
-            let (summary, findings) = without_quorum(&reports, survey);
-            let members = view.unwrap_or(own).members.iter().map(|member| {
+            // A process does not survey itself, and may have the address of a lost member.
+            let mut survey = survey.clone();
+            for url in &own.peer_urls {
+                survey.insert(url.clone(), Ok(own.clone()));
+            }
+            let (summary, findings) = without_quorum(own, &reports, &survey);
+            let members = informed.members.iter().map(|member| {
                 let report = related.iter().copied().find(|report| report.member_id == member.id);
                 let is_down = member.is_disconnected && survey.of(&member.peer_urls) == Err(Silence::Unreachable);
                 let down = || is_down.then(|| about(Condition::MemberDown, member)).into_iter().collect();
@@ -114,6 +120,12 @@ impl Status {
         status
     }
 
+    /// Returns the URLs of the other members in the newest known list. The survey for a status must include them.
+    pub fn member_urls(own: &Report, survey: &Survey) -> BTreeSet<String> {
+        let urls = best_informed(own, survey).members.iter().flat_map(|member| &member.peer_urls);
+        urls.filter(|url| !own.peer_urls.contains(url)).cloned().collect()
+    }
+
     /// Returns whether the member `own` finds neither a leader nor a majority of its voters.
     pub fn is_majority_lost(own: &Report, survey: &Survey) -> bool {
         let peers = survey.reports().map(|(_, report)| report).filter(|report| report.shares_history(own));
@@ -126,6 +138,13 @@ impl Status {
         });
         own.member(own.member_id).is_some() && present.len() <= absent.len() && reports.iter().all(|it| it.leader == 0)
     }
+}
+
+/// Returns the report with the newest member list. Without a leader, the list of `own` may be outdated or empty.
+fn best_informed<'a>(own: &'a Report, survey: &'a Survey) -> &'a Report {
+    let is_related = |it: &Report| own.phase() == Phase::Empty || it.shares_history(own);
+    let peers = survey.reports().map(|(_, report)| report).filter(|it| own.leader == 0 && is_related(it));
+    peers.chain([own]).filter(|it| it.phase() == Phase::Member).max_by_key(|it| it.rank()).unwrap_or(own)
 }
 
 /// Describes a cluster that has a leader. Returns `None` if it cannot commit a write.
@@ -334,7 +353,7 @@ fn describe_empty(report: &Report) -> String {
 }
 
 /// Returns the summary and the findings of a cluster that cannot commit a write.
-fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>) {
+fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>) {
     let outage = |text: String| Finding::new(Condition::NoQuorum, text);
     let holders = reports.iter().copied().filter(|report| report.phase() == Phase::Member);
     let Some(newest) = holders.clone().max_by_key(|report| report.rank()) else {
@@ -403,7 +422,7 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> (String, Vec<Finding>
         findings.push(outage("If that lasts, check the network between the members, and their disks.".to_owned()));
         "The cluster is not available: it is electing a leader.".to_owned()
     } else {
-        if holders.clone().all(Report::is_replica) {
+        if own.is_replica() && holders.clone().all(Report::is_replica) {
             let text = "This is the view of a read replica, which may only be cut off. Check the voters first.";
             findings.push(outage(text.to_owned()));
         }
@@ -439,6 +458,22 @@ mod tests {
         let (Listed { name, peer_urls, .. }, members) = (listed(id), (1..=3).map(listed).collect());
         let has_quorum = id == leader;
         Report { member_id: id, name, peer_urls, members, leader, has_quorum, history_id: 7, ..Report::default() }
+    }
+
+    #[test]
+    fn an_empty_or_outdated_member_uses_the_newest_member_list() {
+        let empty = Report { phase: Phase::Empty.into(), member_id: 9, members: Vec::new(), ..member(1, 0) };
+        let outdated = Report { members: member(1, 0).members[..2].to_vec(), ..member(1, 0) };
+        let mut holder = Report { last_index: 5, ..member(2, 0) };
+        holder.members[0].is_disconnected = true;
+        let mut survey = Survey::default();
+        survey.insert(holder.peer_urls[0].clone(), Ok(holder));
+        for own in [&empty, &outdated] {
+            assert_eq!(Vec::from_iter(Status::member_urls(own, &survey)), ["http://m2:1", "http://m3:1"]);
+            assert_eq!(Status::of(own, &survey).members.len(), 3);
+        }
+        assert!(Status::of(&empty, &survey).details.concat().contains("m1 has lost its data"));
+        assert_eq!(Status::member_urls(&Report { history_id: 8, ..outdated }, &survey).len(), 1);
     }
 
     #[test]

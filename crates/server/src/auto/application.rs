@@ -126,6 +126,7 @@ impl Application<'_> {
             calls.try_iter().for_each(|urls| applicant.called_by(&urls, clock::now_ms()));
             self.check_directory()?;
             let step = applicant.decide(&survey, clock::now_ms());
+            self.overview.set_learned(applicant.learned_urls());
             self.publish(applicant.report());
             match step {
                 Step::Wait => {

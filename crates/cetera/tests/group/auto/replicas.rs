@@ -1,11 +1,14 @@
 //! Tests read replicas.
 
+use std::process::Command;
+
 use cetera_testbed::cluster::UNHEALTHY;
-use cetera_testbed::wait::{retry, until};
+use cetera_testbed::wait::{eventually, retry, until};
 
 use super::{Site, await_page};
 use crate::ctl::Ctl as _;
 use crate::group::listing;
+use crate::programs::CETERA;
 
 pub(super) const REPLICA: usize = 3;
 
@@ -93,6 +96,35 @@ fn writes_through_a_replica_stop_at_the_voters_quota() {
     let refusal = (0..30).find_map(|_| client.put("key", &value).err()).expect("the quota stops the writes");
     assert!(refusal.message.contains("database space exceeded"), "{refusal:?}");
     site.hosts[0].await_output(&["alarm", "list"], |printed| printed.contains("NOSPACE"));
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn an_empty_voters_status_compares_the_replica() {
+    let site = Site::new(3).bootstrap().with_replica();
+    // Without a leader, each expected status lasts until the test's next step.
+    let await_advice = |endpoints: &str, texts: &[&str]| {
+        eventually("advice that covers the replica", || {
+            let output = Command::new(CETERA).args(["status", "--endpoints", endpoints]).output().expect("it runs");
+            let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+            let is_wrong = ["is down", "may have newer data", "view of"].iter().any(|text| printed.contains(text));
+            if !is_wrong && texts.iter().all(|text| printed.contains(text)) { Ok(()) } else { Err(printed) }
+        });
+    };
+    site.hosts[2].await_output(&["member", "list"], |printed| printed.contains(", m3,"));
+    (0..2).for_each(|at| site.hosts[at].wipe());
+    site.await_status(2, "a quorum needs 2");
+    (0..2).for_each(|at| site.start(at, &[]));
+    let (empty, all) = (site.hosts[0].address(), site.hosts.endpoints()[..=REPLICA].join(","));
+    for endpoints in [empty, all.as_str()] {
+        await_advice(endpoints, &["m0 has lost its data", "m1 has lost its data", "continue from"]);
+    }
+
+    // No voter lists the replica now, so they know it only from its calls.
+    await_page(&site.hosts[0], "/readyz", "has data but no quorum");
+    site.hosts[2].wipe();
+    site.start(2, &[]);
+    await_advice(empty, &["m2 has lost its data", "continue from m3"]);
 }
 
 #[test]
