@@ -150,6 +150,11 @@ impl MemoryVfs {
         lock(&self.disk).volume.capacity = Some(bytes);
     }
 
+    /// Returns that limit, which [`MemoryVfs::crash`] may have raised.
+    pub fn capacity(&self) -> Option<u64> {
+        lock(&self.disk).volume.capacity
+    }
+
     /// Returns the total size of all files. A file with several names counts once.
     pub fn used_bytes(&self) -> u64 {
         lock(&self.disk).used_bytes()
