@@ -244,6 +244,14 @@ impl Retention {
         fits.map(|(from, _)| from).fold(covered, u64::min)
     }
 
+    /// Like [`Retention::longest_tail`], but includes the run of entries in which `bytes` is reached. The log knows only
+    /// the sizes of such runs.
+    pub(crate) fn covering_tail(&self, low: u64, high: u64, bytes: u64) -> u64 {
+        let index = self.longest_tail(low, high, bytes);
+        let is_short = self.wal.bytes_from(index + 1) < bytes;
+        self.longest_tail(low, index, self.wal.bytes_from(index + u64::from(!is_short)))
+    }
+
     /// Returns the lowest index in `low..=high` after which the log fits in `bytes`, or `high` if there is none.
     fn longest_tail(&self, mut low: u64, mut high: u64, bytes: u64) -> u64 {
         while low < high {

@@ -49,6 +49,8 @@ pub struct MemoryLog {
     entries: VecDeque<Entry>,
     bytes: usize,
     keep: Keep,
+    /// Whether the entries have reached those limits since the start.
+    is_trimmed: bool,
     /// The first index that can be read from the disk.
     disk_first: u64,
     terms: Terms,
@@ -145,6 +147,7 @@ impl MemoryLog {
             entries: entries.into(),
             bytes,
             keep: Keep::default(),
+            is_trimmed: false,
             disk_first: before.0 + 1,
             terms,
             fetched: VecDeque::new(),
@@ -218,10 +221,15 @@ impl MemoryLog {
                     self.before = (entry.index, entry.term);
                     self.bytes -= entry.data.len();
                     self.entries.pop_front();
+                    self.is_trimmed = true;
                 }
                 _ => break,
             }
         }
+    }
+
+    pub(crate) fn unreached_keep(&self) -> Option<Keep> {
+        (!self.is_trimmed).then_some(self.keep)
     }
 
     /// Records that the disk is releasing the entries through this index.

@@ -129,10 +129,17 @@ impl Node {
         self.retention.floor((self.group.first_index() - 1, self.covered()), self.outgoing.indexes(), others)
     }
 
-    /// Returns the last index that the checkpoint allows the write-ahead log to release. Entries kept in memory for
-    /// other members are excluded, because they must still be available after a restart.
+    /// Returns the last index that the checkpoint allows the write-ahead log to release. The entries that memory keeps
+    /// for other members are excluded, and so are those that it would still have without a restart.
     fn covered(&self) -> u64 {
-        let index = self.checkpoints.index();
-        if self.group.is_alone() { index } else { index.min(self.group.dropped()) }
+        let (index, dropped) = (self.checkpoints.index(), self.group.dropped());
+        match self.group.unreached_keep() {
+            _ if self.group.is_alone() => index,
+            Some(keep) => {
+                let low = self.group.last_index().saturating_sub(keep.entries as u64).max(self.group.first_index() - 1);
+                self.retention.covering_tail(low, index.min(dropped), keep.bytes as u64)
+            }
+            None => index.min(dropped),
+        }
     }
 }

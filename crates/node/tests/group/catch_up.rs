@@ -38,6 +38,32 @@ fn a_restarted_leader_catches_up_a_lagging_follower() {
     laggard_after_restart(600);
 }
 
+/// On a full volume, a snapshot would not fit beside the lagging member's store.
+#[test]
+fn a_follower_keeps_recent_entries_through_a_restart_and_a_checkpoint() {
+    let mut cluster = Cluster::with_checkpoints(3, 12 << 10);
+    let leader = cluster.elect(None);
+    let (laggard, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let write = |cluster: &mut Cluster| {
+        for n in 0..300 {
+            cluster.put(leader, &format!("key-{}", n % 50), &format!("value-{n:0100}"));
+            cluster.settle();
+        }
+    };
+    cluster.isolate(laggard, true);
+    write(&mut cluster);
+    cluster.crash(other);
+    cluster.start(other);
+    cluster.tick(3);
+    write(&mut cluster);
+
+    cluster.crash(leader);
+    cluster.isolate(laggard, false);
+    cluster.tick(100);
+    assert!(cluster.value(laggard, "key-49").is_some());
+    assert_eq!((cluster.leader(), cluster.transfers.len()), (Some(other), 0));
+}
+
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn the_retained_log_is_bounded_in_a_cluster_and_empty_for_a_single_member() {

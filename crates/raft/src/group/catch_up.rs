@@ -5,7 +5,7 @@ use raft::{ProgressState, Storage as _, eraftpb};
 use super::{Group, MESSAGE_BYTES_MAX, Role};
 use crate::convert;
 use crate::entry::Entry;
-use crate::log::FETCH_BYTES_MAX;
+use crate::log::{FETCH_BYTES_MAX, Keep};
 
 /// A member whose replication is briefly suspended, and the progress state to restore.
 pub(super) type Suspended = Option<(u64, ProgressState, bool)>;
@@ -51,6 +51,12 @@ impl Group {
     /// Returns the last index dropped from memory. The write-ahead log must keep all later entries for lagging members.
     pub fn dropped(&self) -> u64 {
         self.raw.store().before()
+    }
+
+    /// Returns the limits on the entries in memory, unless they have been reached. After a restart, memory has only the
+    /// entries since the checkpoint.
+    pub fn unreached_keep(&self) -> Option<Keep> {
+        self.raw.store().unreached_keep()
     }
 
     /// Returns the start indexes of ranges that must be read from disk. Read up to [`FETCH_BYTES_MAX`] from each and
