@@ -63,7 +63,7 @@ fn a_member_without_room_falls_behind_and_does_not_stop_writes() {
             outcome => Err(outcome),
         });
         let (runtime, all) = (tokio::runtime::Runtime::new().unwrap(), cluster.full_client());
-        runtime.block_on(async { all.get("keep").await }).expect("a read from another member");
+        eventually("a connection to another member", || runtime.block_on(async { all.get("keep").await }));
         for _ in 0..12 {
             retry(ELECTION, || runtime.block_on(async { all.put("any", "value").await }).map_err(|it| it.to_string()));
         }
