@@ -139,10 +139,10 @@ impl ForceRequest {
         if own.is_lost {
             return ForceRequest::Ignore("its data directory was lost".to_owned());
         }
+        let is_due = own.is_stopped || Status::is_majority_lost(own, survey);
         // The request would otherwise wait, and take effect when the members are stopped for a salvage.
-        if let Some(damaged) =
-            others.clone().chain([own]).find(|it| it.is_fenced && it.is_stopped && it.shares_history(own))
-        {
+        let is_damaged = |it: &&Report| it.is_fenced && (it.is_stopped || !is_due) && it.shares_history(own);
+        if let Some(damaged) = others.clone().chain([own]).find(is_damaged) {
             return ForceRequest::Ignore(format!(
                 "{} is damaged, and a salvage may find newer data in it",
                 damaged.label()
@@ -152,7 +152,7 @@ impl ForceRequest {
             |it: &&Report| it.is_forcing && it.shares_history(own) && it.can_be_forced() && it.rank() > own.rank();
         match others.find(is_better) {
             Some(other) => ForceRequest::Ignore(format!("{} has the file too, and its log is no older", other.label())),
-            None if own.is_stopped || Status::is_majority_lost(own, survey) => ForceRequest::Apply,
+            None if is_due => ForceRequest::Apply,
             None => ForceRequest::Wait,
         }
     }

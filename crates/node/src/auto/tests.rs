@@ -388,6 +388,10 @@ fn of_the_members_that_are_asked_to_force_only_the_best_one_does() {
     assert!(matches!(decide(&[asked(1, 9), forced])[0], ForceRequest::Ignore(_)));
     let damaged = Report { is_fenced: true, is_stopped: true, ..asked(2, 8) };
     assert!(matches!(decide(&[asked(1, 9), damaged]), [ForceRequest::Ignore(_), ForceRequest::Ignore(_)]));
+    // Two of three voters run, but the damaged one may not vote.
+    let pair = |is_fenced| [Report { is_forcing: true, ..report(1, 0) }, Report { is_fenced, ..report(2, 0) }];
+    assert_eq!(decide(&pair(false))[0], ForceRequest::Wait);
+    assert!(matches!(decide(&pair(true))[0], ForceRequest::Ignore(_)));
 }
 
 #[test]
