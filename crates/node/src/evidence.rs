@@ -16,6 +16,7 @@ use cetera_storage::wal::WalReader;
 use cetera_storage::{checkpoint, datadir};
 
 use crate::history;
+use crate::lost_log;
 use crate::retention::Retention;
 
 /// Name of the directory in `member` that holds the quarantined states.
@@ -253,6 +254,7 @@ fn fill(
     }
     if let Some((_, wal, floor)) = applied {
         wal.copy_from(floor, vfs, dir)?;
+        lost_log::recorded(vfs, member)?.into_iter().try_for_each(|term| lost_log::await_term(vfs, dir, term))?;
         // Without a checkpoint, only the history tells which rules the log must be replayed under.
         if history::file::is_from_etcd(vfs, member)? {
             keep(vfs, &member.join(history::file::NAME), &dir.join(history::file::NAME))?;

@@ -294,6 +294,10 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let index = checkpoint.map(|(index, _)| index);
     let skipped = reader.iter().flat_map(CheckpointReader::skipped);
     let corrupt_checkpoints = skipped.map(ToString::to_string).collect();
+    // Older releases leave neither a spare marker nor a forward seal. Opening the log would append to it.
+    if !evidence::has_spare_marker(vfs.as_ref(), data_dir.member_dir()) {
+        verify::log_end(vfs, &data_dir, &start)?;
+    }
     // Open the write-ahead log before truncating the revision log, so that nothing is changed if the two do not line
     // up.
     let mut corrected = None;
@@ -302,12 +306,6 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     };
     ownership::bind(vfs.as_ref(), dir, dir, wal.epoch(), start.nonce)?;
     let metadata = Metadata::decode(recovered.metadata.clone()).map_err(storage)?;
-    // Older releases leave neither a spare marker nor a forward seal, and a full segment may have had a successor.
-    if wal.remaining_bytes() < start.wal.segment_bytes / 8
-        && !evidence::has_spare_marker(vfs.as_ref(), data_dir.member_dir())
-    {
-        verify::log_end(vfs, &data_dir, &start, &wal.reader(), metadata.node_id)?;
-    }
     evidence::reserve_marker(vfs.as_ref(), data_dir.member_dir());
     let mut corrupt = Corruption { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
     let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());

@@ -83,6 +83,8 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         contents.lost.take_if(|_| source.applied.is_some());
         if lost_log::awaited_term(&source.losses, &contents.reader, state.applied_term()).is_some() {
             contents.lost.get_or_insert_with(|| lost_log::PROBLEM.to_owned());
+            // The revision log may reach further than the shortened log that the member applied.
+            source.applied = None;
         }
         corruption.extend(contents.lost.clone());
         match &wal.damage {

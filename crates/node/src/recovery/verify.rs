@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use cetera_proto::etcdserverpb::Metadata;
 use cetera_raft::{Entry, EntryKind};
 use cetera_state::State;
 use cetera_storage::checkpoint::{self, CheckpointReader};
@@ -10,7 +11,8 @@ use cetera_storage::compression::Compression;
 use cetera_storage::datadir::DataDir;
 use cetera_storage::revlog::{LogError, RevLog, is_segment_name, scan_segment};
 use cetera_storage::vfs::{OverlayVfs, Vfs};
-use cetera_storage::wal::WalReader;
+use cetera_storage::wal::{Wal, WalReader};
+use prost::Message as _;
 
 use super::{Corruption, Start, StartError, damage, load, replay, storage};
 use crate::replay::{Unannotated, each_logged, replay_entry};
@@ -48,15 +50,15 @@ pub(super) fn records(
     Ok(found.filter(|_| dry_run(vfs, data_dir, start, wal, member_id).is_err()))
 }
 
-/// Fails if the revision log of a sole voter has more revisions than the entries in `wal` can have made. Only a member
+/// Fails if the revision log of a sole voter has more revisions than its write-ahead log can have made. Only a member
 /// with other voters applies entries before it has synced them.
-pub(super) fn log_end(
-    vfs: &Arc<dyn Vfs>,
-    data_dir: &DataDir,
-    start: &Start,
-    wal: &WalReader,
-    member_id: u64,
-) -> Result<(), StartError> {
+pub(super) fn log_end(vfs: &Arc<dyn Vfs>, data_dir: &DataDir, start: &Start) -> Result<(), StartError> {
+    // Opening the log reports other damage, and only a nearly full segment can have had a successor.
+    let contents = Wal::inspect(vfs.as_ref(), &data_dir.wal_dir()).ok();
+    let Some(contents) = contents.filter(|it| it.lost.is_none() && it.end.1 > start.wal.segment_bytes / 6 * 5) else {
+        return Ok(());
+    };
+    let (wal, member_id) = (&contents.reader, Metadata::decode(contents.metadata).map_err(storage)?.node_id);
     let reader = checkpoint::open_newest(vfs.clone(), &data_dir.checkpoint_dir()).map_err(storage)?;
     let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
     let mut state = load(vfs, &dir, start, reader)?;

@@ -124,7 +124,7 @@ impl Source {
             wal: Log::read(vfs, dir),
             applied: String::from_utf8_lossy(&applied).trim().parse().ok(),
             is_fenced: false,
-            losses: Vec::new(),
+            losses: lost_log::recorded(vfs, dir).map_err(|error| failed(dir, &error))?,
             is_from_etcd: history::file::is_from_etcd(vfs, dir).map_err(|error| failed(dir, &error))?,
             began_empty: false,
             lacks_restored_checkpoint: false,

@@ -2,7 +2,7 @@
 
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 
-use super::{Cluster, Kept, LOG, Stopped, WAL, copy, fields, files, served};
+use super::{Cluster, Kept, LOG, Options, Stopped, WAL, copy, fields, files, records, salvage, served};
 
 /// Returns a copy of `disk` for each way to lose its last write.
 fn losses(disk: &MemoryVfs) -> Vec<MemoryVfs> {
@@ -82,6 +82,8 @@ fn a_member_does_not_help_to_elect_a_leader_without_its_lost_entry() {
         let left = &stopped.cluster.hosts[damaged].vfs;
         assert!(files(left, LOG) == files(&disk, LOG));
         assert_eq!(stopped.salvage(left, "before the repair").0, 0);
+        let quarantine = salvage(left, "/data/member/wrong-state/0001-log".as_ref(), Options::default());
+        assert!(quarantine.is_ok_and(|it| records(&it).len() == 1 && !it.problems.is_empty()));
     }
     let cluster = &mut stopped.cluster;
     cluster.force_new_cluster = true;
@@ -146,9 +148,9 @@ fn a_sole_member_notices_the_deleted_segments_of_an_older_release() {
     // That release wrote neither the forward seal nor the spare marker.
     disk.flip(&found[0].0, found[0].1.len() as u64 - 64, 0xff);
     disk.remove("/data/member/spare-marker".as_ref()).expect("a file");
-    cluster.hosts[0].vfs = disk;
-    for _ in 0..2 {
-        let error = cluster.try_start(0).expect_err("lost writes");
-        assert!(error.contains("has lost its end") && error.contains("snapshot salvage"), "{error}");
-    }
+    cluster.hosts[0].vfs = copy(&disk);
+    let error = cluster.try_start(0).expect_err("lost writes");
+    assert!(error.contains("has lost its end") && error.contains("snapshot salvage"), "{error}");
+    // A supervisor's restarts must not wear the evidence down.
+    assert!(files(&cluster.hosts[0].vfs, "/data") == files(&disk, "/data"));
 }
