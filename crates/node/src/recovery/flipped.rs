@@ -5,10 +5,11 @@
 //! If the disk is too full to record that, the bit stays flipped in the file until the quarantine succeeds, so that a
 //! restart fences the member again.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use cetera_proto::{etcdserverpb::Metadata, raftpb::HardState};
-use cetera_state::EtcdFlags;
+use cetera_state::{EtcdFlags, State};
 use cetera_storage::checkpoint;
 use cetera_storage::datadir::DataDir;
 use cetera_storage::vfs::Vfs;
@@ -50,16 +51,9 @@ pub(super) fn open(
         replay(&mut state, wal, commit, &mut Unannotated::new(wal, member_id, flags), &mut corrupt, |_| ())?;
     }
     let Some(bit) = bit else {
-        let (member, voters) = (data_dir.member_dir(), state.conf_state().voters);
-        let is_dispensable = 2 * voters.iter().filter(|voter| **voter != member_id).count() > voters.len();
-        // A migrating member is never repaired.
-        let may_migrate = state.is_migrating()
-            || state.feature_level() == 0 && history::file::is_from_etcd(vfs.as_ref(), member).map_err(storage)?;
-        if !is_dispensable || may_migrate || start.force_new_cluster {
+        if !prepare_repair(vfs.as_ref(), data_dir, start, &state, (member_id, term), &error)? {
             return Err(damage::of_wal(error).into());
         }
-        lost_log::record(vfs.as_ref(), member, term.max(state.applied_term()))
-            .map_err(|cause| damage::explain(format_args!("{error}; cannot record that for a repair: {cause}")))?;
         return Ok(Wal::open_remaining(vfs.clone(), dir, start.wal.clone(), index).map_err(damage::of_wal)?);
     };
     corrupt.note(&state, storage(error))?;
@@ -71,4 +65,26 @@ pub(super) fn open(
         Some(corrected) => corrected.and_then(|()| Wal::open(vfs.clone(), dir, start.wal.clone(), index)),
     };
     Ok(opened.map_err(damage::of_wal)?)
+}
+
+/// Records a lost end of the WAL, which `problem` describes. Returns `false` instead if no other member can repair it.
+pub(super) fn prepare_repair(
+    vfs: &dyn Vfs,
+    data_dir: &DataDir,
+    start: &Start,
+    state: &State,
+    (member_id, term): (u64, u64),
+    problem: &dyn Display,
+) -> Result<bool, StartError> {
+    let (member, voters) = (data_dir.member_dir(), state.conf_state().voters);
+    let is_dispensable = 2 * voters.iter().filter(|voter| **voter != member_id).count() > voters.len();
+    // A migrating member is never repaired.
+    let may_migrate = state.is_migrating()
+        || state.feature_level() == 0 && history::file::is_from_etcd(vfs, member).map_err(storage)?;
+    if !is_dispensable || may_migrate || start.force_new_cluster {
+        return Ok(false);
+    }
+    lost_log::record(vfs, member, term.max(state.applied_term()))
+        .map_err(|cause| damage::explain(format_args!("{problem}; cannot record that for a repair: {cause}")))?;
+    Ok(true)
 }

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use cetera_proto::etcdserverpb::Metadata;
+use cetera_proto::{etcdserverpb::Metadata, raftpb::HardState};
 use cetera_raft::{Entry, EntryKind};
 use cetera_state::State;
 use cetera_storage::checkpoint::{self, CheckpointReader};
@@ -14,7 +14,7 @@ use cetera_storage::vfs::{OverlayVfs, Vfs};
 use cetera_storage::wal::{Wal, WalReader};
 use prost::Message as _;
 
-use super::{Corruption, Start, StartError, damage, load, replay, storage};
+use super::{Corruption, Start, StartError, damage, flipped, load, replay, storage};
 use crate::replay::{Unannotated, each_logged, replay_entry};
 use crate::{history, lost_log};
 
@@ -50,8 +50,10 @@ pub(super) fn records(
     Ok(found.filter(|_| dry_run(vfs, data_dir, start, wal, member_id).is_err()))
 }
 
-/// Fails if the revision log of a sole voter has more revisions than its write-ahead log can have made. Only a member
-/// with other voters applies entries before it has synced them.
+/// Treats the end of the write-ahead log as lost if the revision log has more revisions than it can have made.
+///
+/// A crash can leave the same evidence on a member that applied entries before it had synced them. A majority has
+/// those entries, so that member gets a repair that it did not need.
 pub(super) fn log_end(vfs: &Arc<dyn Vfs>, data_dir: &DataDir, start: &Start) -> Result<(), StartError> {
     // Opening the log reports other damage, and only a nearly full segment can have had a successor.
     let contents = Wal::inspect(vfs.as_ref(), &data_dir.wal_dir()).ok();
@@ -75,10 +77,12 @@ pub(super) fn log_end(vfs: &Arc<dyn Vfs>, data_dir: &DataDir, start: &Start) -> 
         return Ok(());
     }
     // After corruption, a replay applies only the membership changes.
-    let problem = || storage(format_args!("{}: {}", data_dir.wal_dir().display(), lost_log::PROBLEM));
-    let mut corrupt = Corruption { found: Some(problem()), member_id, is_final: false };
+    let problem = format!("{}: {}", data_dir.wal_dir().display(), lost_log::PROBLEM);
+    let mut corrupt = Corruption { found: Some(storage(&problem)), member_id, is_final: false };
     replay(&mut state, wal, u64::MAX, &mut Unannotated::new(wal, member_id, start.etcd_flags), &mut corrupt, |_| ())?;
-    corrupt.note(&state, problem())
+    let term = HardState::decode(contents.state.unwrap_or_default()).map_err(storage)?.term;
+    let is_repairable = flipped::prepare_repair(vfs.as_ref(), data_dir, start, &state, (member_id, term), &problem)?;
+    if is_repairable { Ok(()) } else { Err(damage::explain(problem).into()) }
 }
 
 /// Replays every entry after the checkpoint in memory.

@@ -130,9 +130,9 @@ fn the_remedy_for_a_majority_that_lost_its_end_is_a_salvage() {
     assert!(stop.remedy().contains("snapshot salvage"), "{stop:?}");
 }
 
-#[test]
-fn a_sole_member_notices_the_deleted_segments_of_an_older_release() {
-    let mut cluster = Cluster::with_checkpoints(1, 1 << 30);
+/// Returns a stopped cluster of an older release, whose first `damaged` members have only their first segment left.
+fn older_release_without_segments(members: usize, damaged: usize) -> Cluster {
+    let mut cluster = Cluster::with_checkpoints(members, 1 << 30);
     let leader = cluster.elect(None);
     let segments = |disk: &MemoryVfs| -> Vec<_> {
         files(disk, WAL).into_iter().filter(|(path, _)| path.extension().is_some_and(|it| it == "wal")).collect()
@@ -141,16 +141,38 @@ fn a_sole_member_notices_the_deleted_segments_of_an_older_release() {
         cluster.put(leader, "key", "acknowledged");
         cluster.tick(1);
     }
-    let disk = copy(&cluster.hosts[0].vfs);
-    cluster.crash(0);
-    let found = segments(&disk);
-    found[1..].iter().for_each(|(path, _)| disk.remove(path).expect("a file"));
-    // That release wrote neither the forward seal nor the spare marker.
-    disk.flip(&found[0].0, found[0].1.len() as u64 - 64, 0xff);
-    disk.remove("/data/member/spare-marker".as_ref()).expect("a file");
-    cluster.hosts[0].vfs = copy(&disk);
+    for at in 0..members {
+        let disk = copy(&cluster.hosts[at].vfs);
+        cluster.crash(at);
+        // That release wrote neither the spare marker nor the forward seal.
+        disk.remove("/data/member/spare-marker".as_ref()).expect("a file");
+        if at < damaged {
+            let found = segments(&disk);
+            found[1..].iter().for_each(|(path, _)| disk.remove(path).expect("a file"));
+            disk.flip(&found[0].0, found[0].1.len() as u64 - 64, 0xff);
+        }
+        cluster.hosts[at].vfs = disk;
+    }
+    cluster
+}
+
+#[test]
+fn a_sole_member_notices_the_deleted_segments_of_an_older_release() {
+    let mut cluster = older_release_without_segments(1, 1);
+    let before = files(&cluster.hosts[0].vfs, "/data");
     let error = cluster.try_start(0).expect_err("lost writes");
     assert!(error.contains("has lost its end") && error.contains("snapshot salvage"), "{error}");
     // A supervisor's restarts must not wear the evidence down.
-    assert!(files(&cluster.hosts[0].vfs, "/data") == files(&disk, "/data"));
+    assert!(files(&cluster.hosts[0].vfs, "/data") == before);
+}
+
+#[test]
+fn a_cluster_notices_the_deleted_segments_of_an_older_release() {
+    for damaged in [1, 3] {
+        let mut cluster = older_release_without_segments(3, damaged);
+        (0..3).for_each(|at| cluster.start(at));
+        assert!((0..3).all(|at| cluster.published(at).fenced == (at < damaged)));
+        cluster.tick(200);
+        assert!((0..3).all(|at| cluster.published(at).fenced == (damaged == 3)));
+    }
 }
