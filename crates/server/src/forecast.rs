@@ -12,9 +12,10 @@ use std::time::Duration;
 use cetera_config::{Config, Retention};
 use cetera_formats::printable;
 use cetera_mvcc::View;
-use cetera_node::Published;
 use cetera_node::auto::{Report, Topic, Warning};
+use cetera_node::conditions::Condition;
 use cetera_node::space::Budget;
+use cetera_node::{Published, evidence};
 use cetera_storage::compression::Part;
 use cetera_storage::datadir;
 use cetera_storage::vfs::Vfs;
@@ -31,6 +32,15 @@ const BASELINE_DIVISOR: u64 = 50;
 const RECORD_BYTES: u64 = 24;
 /// The most folders and keys that are examined to find a prefix.
 const FOLDERS_MAX: (usize, usize) = (2_000, 100_000);
+const LACKS_SPACE: [Condition; 5] = [
+    Condition::DiskFull,
+    Condition::DiskFullAlone,
+    Condition::DiskBehind,
+    Condition::SnapshotSpace,
+    Condition::LogFull,
+];
+const QUARANTINE: &str = " Its directory member/wrong-state holds the data that a repair has replaced, and can be \
+    moved to another volume.";
 
 /// The latest estimates, which the status reads.
 #[derive(Default)]
@@ -40,6 +50,8 @@ pub(crate) struct Forecast(Mutex<Estimates>);
 struct Estimates {
     compacts_when_full: bool,
     warnings: Vec<Warning>,
+    /// Whether a finished repair has left the replaced state on the disk.
+    has_quarantine: bool,
     /// While the store is filling something, the size of each folder a short while ago.
     baseline: Option<Sizes>,
 }
@@ -50,6 +62,11 @@ impl Forecast {
     pub(crate) fn add_to(&self, report: &mut Report) {
         let estimates = self.lock();
         (report.warnings, report.compacts_when_full) = (estimates.warnings.clone(), estimates.compacts_when_full);
+        for finding in report.findings.iter_mut().filter(|_| estimates.has_quarantine) {
+            if finding.condition().is_some_and(|it| LACKS_SPACE.contains(&it)) {
+                finding.text += QUARANTINE;
+            }
+        }
     }
 
     /// Names the prefix that has grown the most recently, or else the largest one. Returns `None` if no
@@ -170,6 +187,8 @@ impl Forecaster {
         let warnings = warnings.chain(self.restore_warning(bytes, saved, is_automatic));
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();
         let is_filling = !published.alarms.is_empty() || warnings.iter().any(Warning::is_of_keys);
+        let quarantined = self.vfs.list(&self.dirs[1].join(evidence::DIRECTORY)).unwrap_or_default();
+        forecast.lock().has_quarantine = !quarantined.is_empty() && !published.fenced;
         forecast.lock().warnings = warnings;
         forecast.lock().compacts_when_full = self.history_horizon.is_zero() && !published.is_learner;
         if !is_filling {

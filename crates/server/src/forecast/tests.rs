@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use cetera_node::conditions::Finding;
 use cetera_storage::vfs::MemoryVfs;
 
 use super::*;
@@ -74,4 +75,13 @@ fn compaction_is_not_advised_for_a_store_without_history() {
     }
     let warning = forecaster.quota_warning(100 * KB, 55 * KB, 0).expect("a warning");
     assert!(warning.seconds_left.is_some() && !warning.is_history, "{warning:?}");
+}
+
+#[test]
+fn only_a_finding_about_space_names_the_quarantine() {
+    let (forecast, mut report) = (Forecast::default(), Report::default());
+    forecast.lock().has_quarantine = true;
+    report.findings.extend([Condition::DiskFullAlone, Condition::QuotaFull].map(Finding::own));
+    forecast.add_to(&mut report);
+    assert!(report.findings.iter().map(|it| it.text.contains(evidence::DIRECTORY)).eq([true, false]));
 }
