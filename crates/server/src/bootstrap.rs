@@ -406,8 +406,8 @@ fn log_recovery(report: &Report, dir: &Path) {
         log::error!(
             "this member's data is corrupt; it rejects requests until it is repaired from the leader",
             "error" = damage,
-            "hint" = "if no leader can be elected, stop all members, run `cetera util snapshot salvage` on each data \
-                      directory, and restore the highest revision, or a backup if that is as new"
+            "hint" = "if no intact member can become the leader, stop all members, run `cetera util snapshot salvage` \
+                      on each data directory, and restore the highest revision, or a backup if that is as new"
         );
     }
     if let Some(forced) = &report.forced {

@@ -393,9 +393,13 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     findings.sort_by(|one, other| one.text.cmp(&other.text));
     let (up, total) = (voters.len() - findings.len(), voters.len());
     findings.extend(problems);
+    let is_led_by_etcd =
+        voters.iter().any(|it| it.id == newest.leader && survey.of(&it.peer_urls) == Err(Silence::Unsupported));
     // A member that only refuses puts still votes, and commits deletes.
     let has_fault = |it: &Finding| match it.condition() {
         Some(Condition::DiskFull | Condition::DiskFullAlone) => false,
+        // It still stores the leader's entries.
+        Some(Condition::FencedMigrating) => !is_led_by_etcd,
         Some(Condition::DiskSlow | Condition::OlderProblem) | None => true,
         Some(other) => other.row().is_unreliable,
     };
@@ -405,6 +409,7 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     let is_left_behind = |it: &Report| {
         let has = |condition| it.conditions().contains(condition);
         it.is_migrating && has(Condition::Stale) && (has(Condition::DiskBehind) || has(Condition::SnapshotSpace))
+            || is_led_by_etcd && has(Condition::FencedMigrating)
     };
     let stalls = describe_stalls(holders.clone());
     let summary = if up > total / 2 && up - voters.iter().filter(is_impaired).count() <= total / 2 {
@@ -540,6 +545,20 @@ mod tests {
         own.add(Finding::own(Condition::DiskBehind));
         let mut survey = Survey::default();
         (2..=3).for_each(|id| survey.insert(format!("http://m{id}:1"), Err(Silence::Unsupported)));
+        let status = Status::of(&own, &survey);
+        assert!(!status.is_healthy && status.summary.starts_with("The cluster has a leader"), "{status:?}");
+    }
+
+    #[test]
+    fn fenced_members_under_an_etcd_leader_do_not_claim_an_outage() {
+        let [own, other] = [1, 2].map(|id| {
+            let mut report = Report { is_migrating: true, is_fenced: true, ..member(id, 3) };
+            report.add(Finding::own(Condition::FencedMigrating));
+            report
+        });
+        let mut survey = Survey::default();
+        survey.insert("http://m2:1".to_owned(), Ok(other));
+        survey.insert("http://m3:1".to_owned(), Err(Silence::Unsupported));
         let status = Status::of(&own, &survey);
         assert!(!status.is_healthy && status.summary.starts_with("The cluster has a leader"), "{status:?}");
     }

@@ -90,9 +90,12 @@ impl Node {
             if condition == Condition::SnapshotSpace {
                 let bytes = self.published.facts.snapshot_lacks_bytes;
                 finding.text += &format!(" It needs {bytes} more bytes ({} MiB).", bytes.div_ceil(1 << 20));
-            } else if condition == Condition::Fenced && self.leader() == 0 {
+            } else if condition == Condition::Fenced
+                && (self.leader() == 0 || self.leads() || self.health.is_known_fenced(self.leader()))
+            {
                 finding.text = format!(
-                    "{} A repair needs a leader. If none can be elected, salvage each member before you choose a copy.",
+                    "{} A repair needs a leader with intact data. If none can be elected, salvage each member before \
+                     you choose a copy.",
                     condition.row().message
                 );
             } else if condition == Condition::DiskFull {

@@ -639,3 +639,21 @@ fn a_salvage_keeps_a_revoked_lease_whose_key_survives() {
     spoil_tombstone(&disk);
     assert_eq!(stopped.salvage(&disk, "alive").1.state.leases().count(), 1);
 }
+
+#[test]
+fn no_repair_is_promised_while_every_member_is_fenced() {
+    let mut cluster = Cluster::with_checkpoints(3, 4 << 10);
+    let leader = cluster.elect(None);
+    cluster.put(leader, "key", "spoiled");
+    for _ in 0..30 {
+        cluster.put(leader, "filler", &"x".repeat(1_000));
+        cluster.tick(1);
+    }
+    (0..3).for_each(|at| cluster.stop(at));
+    cluster.hosts.iter().for_each(|host| spoil(&host.vfs, LOG, "spoiled"));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.tick(200);
+    for report in (0..3).map(|at| cluster.node(at).report()) {
+        assert!(report.is_fenced && report.problem.contains("salvage each member"), "{}", report.problem);
+    }
+}
