@@ -393,8 +393,13 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     findings.sort_by(|one, other| one.text.cmp(&other.text));
     let (up, total) = (voters.len() - findings.len(), voters.len());
     findings.extend(problems);
+    // A member that is behind does not name its leader.
+    let follows = |it: &Report| {
+        it.leader != it.member_id
+            && !it.conditions().iter().any(|it| matches!(it, Condition::NoLeader | Condition::Electing))
+    };
     let is_led_by_etcd =
-        voters.iter().any(|it| it.id == newest.leader && survey.of(&it.peer_urls) == Err(Silence::Unsupported));
+        holders.clone().all(follows) && voters.iter().any(|it| survey.of(&it.peer_urls) == Err(Silence::Unsupported));
     // A member that only refuses puts still votes, and commits deletes.
     let has_fault = |it: &Finding| match it.condition() {
         Some(Condition::DiskFull | Condition::DiskFullAlone) => false,
@@ -552,7 +557,8 @@ mod tests {
     #[test]
     fn fenced_members_under_an_etcd_leader_do_not_claim_an_outage() {
         let [own, other] = [1, 2].map(|id| {
-            let mut report = Report { is_migrating: true, is_fenced: true, ..member(id, 3) };
+            let mut report = Report { is_migrating: true, is_fenced: true, ..member(id, 0) };
+            report.add(Finding::own(Condition::Stale));
             report.add(Finding::own(Condition::FencedMigrating));
             report
         });

@@ -94,8 +94,8 @@ impl Node {
                 && (self.leader() == 0 || self.leads() || self.health.is_known_fenced(self.leader()))
             {
                 finding.text = format!(
-                    "{} A repair needs a leader with intact data. If none can be elected, salvage each member before \
-                     you choose a copy.",
+                    "{} A repair needs a leader with intact data. If none can be elected, salvage each member with \
+                     `cetera util snapshot salvage` before you choose a copy.",
                     condition.row().message
                 );
             } else if condition == Condition::DiskFull {
