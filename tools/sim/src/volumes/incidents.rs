@@ -175,7 +175,11 @@ impl Volumes {
         let machines = self.some_machines();
         self.note("restart", &machines);
         for &machine in &machines {
-            if self.rng.chance(500) { self.script.kill(machine) } else { self.script.lose_power(machine) }
+            if self.rng.chance(500) {
+                self.script.kill(machine)
+            } else {
+                self.script.lose_power(machine)
+            }
             // The volume grows if it cannot hold the removed files that a power failure brings back.
             let disk = self.disk(machine);
             self.capacities[machine] = self.capacities[machine].max(disk.capacity().unwrap_or(0));
