@@ -43,8 +43,9 @@ pub fn compare(etcd: &Path, server: &Path) -> Result<bool, String> {
 
 fn observe(program: &Path, is_cetera: bool) -> Shape {
     let (deployment, mut shape) = (Deployment::start(program, is_cetera), Shape::default());
-    // The last one shortens election timeouts, which the others do not tolerate.
-    for run in [grouping::run, control::run, disruptions::run, quorum::run] {
+    // The first one needs all earlier streams to be closed, and etcd occasionally keeps one after a burst. The last one
+    // shortens election timeouts, which the others do not tolerate.
+    for run in [disruptions::run, grouping::run, control::run, quorum::run] {
         run(&deployment, &mut shape);
     }
     shape
