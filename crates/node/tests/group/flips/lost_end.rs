@@ -162,7 +162,7 @@ fn a_sole_member_notices_the_deleted_segments_of_an_older_release() {
     let before = files(&cluster.hosts[0].vfs, "/data");
     let error = cluster.try_start(0).expect_err("lost writes");
     assert!(error.contains("has lost its end") && error.contains("snapshot salvage"), "{error}");
-    // A supervisor's restarts must not wear the evidence down.
+    // Otherwise, repeated starts could destroy the evidence.
     assert!(files(&cluster.hosts[0].vfs, "/data") == before);
 }
 
