@@ -128,6 +128,16 @@ impl Fixture {
         self.client_of(&endpoints, Arc::clone(&self.rejections))
     }
 
+    /// Like [`Fixture::client`], but adds proxies of its own. Dropping them closes the client's connections.
+    pub(super) async fn severable_client(&self) -> std::io::Result<(Client, Vec<Proxy>)> {
+        let mut proxies = Vec::new();
+        for endpoint in self.client().endpoints() {
+            proxies.push(Proxy::start(HOST, &endpoint, Vec::new(), 0).await?);
+        }
+        let endpoints: Vec<&str> = proxies.iter().map(Proxy::address).collect();
+        Ok((self.client_of(&endpoints, Arc::clone(&self.rejections)), proxies))
+    }
+
     /// Returns a client of one member that bypasses the proxies.
     pub(super) fn direct(&self, member: usize) -> Client {
         self.client_of(&[&self.harness.members[member % MEMBERS].launch.address()], Arc::default())

@@ -67,13 +67,19 @@ pub(super) async fn run(fixture: Rc<Fixture>, nowhere: PathBuf, mut rng: Rng) ->
 /// Starts a worker, kills it after a random time, and starts the next one.
 async fn supervise(fixture: Rc<Fixture>, log: Rc<RefCell<Log>>, nowhere: PathBuf, mut rng: Rng) {
     loop {
-        let (client, life) = (fixture.client(), Duration::from_millis(rng.within(0, LIFE_MAX)));
+        let (client, proxies) = match fixture.severable_client().await {
+            Ok(started) => started,
+            Err(error) => return fixture.harness.report(format!("cannot start a worker's proxies: {error}")),
+        };
+        let life = Duration::from_millis(rng.within(0, LIFE_MAX));
         tokio::select! {
             Err(error) = work(&client, &log, &mut rng) => return fixture.harness.report(format!("a worker failed: {error}")),
             () = sleep(life) => log.borrow_mut().kills += 1,
         }
         // As in a crash, no cleanup reaches the cluster: the destructors' tasks have not run yet.
         client.set_endpoints([format!("unix:{}", nowhere.display())]).expect("the endpoint is valid");
+        // An open stream outlives its endpoint, and would renew the lease of an unfinished claim forever.
+        drop(proxies);
     }
 }
 
