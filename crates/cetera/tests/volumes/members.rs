@@ -2,7 +2,7 @@
 
 use cetera_proto::etcdserverpb::RangeRequest;
 use cetera_testbed::Cluster;
-use cetera_testbed::cluster::ELECTION;
+use cetera_testbed::cluster::{ELECTION, UNHEALTHY};
 use cetera_testbed::volume::{Volume, with_own_mounts};
 use cetera_testbed::wait::{eventually, retry};
 
@@ -63,7 +63,8 @@ fn a_member_without_room_falls_behind_and_does_not_stop_writes() {
             outcome => Err(outcome),
         });
         let (runtime, all) = (tokio::runtime::Runtime::new().unwrap(), cluster.full_client());
-        eventually("a connection to another member", || runtime.block_on(async { all.get("keep").await }));
+        // The client may use up its attempts on the full member before it has connected to another.
+        retry(UNHEALTHY, || runtime.block_on(async { all.get("keep").await }).map_err(|it| it.to_string()));
         for _ in 0..12 {
             retry(ELECTION, || runtime.block_on(async { all.put("any", "value").await }).map_err(|it| it.to_string()));
         }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
 use cetera_rng::Rng;
-use cetera_testbed::cluster::{UNHEALTHY, try_leader};
+use cetera_testbed::cluster::{ELECTION, UNHEALTHY, try_leader};
 use prost::Message;
 use tokio::time::sleep;
 
@@ -111,18 +111,31 @@ impl<'a> Operator<'a> {
                 until("Cetera's first automatic compaction", async || self.has_compacted(cetera_log)).await?;
             }
             // Removing the leader would cause an election.
-            until("a leadership transfer", async || {
-                let moved =
-                    self.leader().await? != n || harness.move_leader_to(order[usize::from(n == order[0])]).await;
-                if moved { Ok(()) } else { Err("MoveLeader failed".to_owned()) }
-            })
-            .await?;
+            self.move_leader(n, order[usize::from(n == order[0])]).await?;
             let id = until("the member's ID", async || member_id(member).await).await?;
             member.etcd.replace(Some(self.options.etcd.program.clone()));
             harness.replace_with_learner(n, id, &mut self.rng).await?;
             self.complete(format!("replace {} with etcd", member.launch.place.name)).await?;
         }
         Ok(())
+    }
+
+    /// Transfers leadership if the member `from` has it. Only timeouts and the errors of an election are retried.
+    async fn move_leader(&self, from: usize, to: usize) -> Result<(), String> {
+        let members = &self.cluster.harness.members;
+        until("a leadership transfer", async || {
+            if self.leader().await? != from {
+                return Ok(Ok(()));
+            }
+            let request = pb::MoveLeaderRequest { target_id: member_id(&members[to]).await? };
+            match call_member::<_, pb::MoveLeaderResponse>(&members[from], MethodId::MoveLeader, &request).await {
+                Err(error) if ELECTION.iter().chain(&["no response within"]).any(|text| error.contains(text)) => {
+                    Err(error)
+                }
+                outcome => Ok(outcome.map(drop)),
+            }
+        })
+        .await?
     }
 
     async fn finalize(&mut self) -> Result<(), String> {
