@@ -109,7 +109,7 @@ impl Footprint {
         Ok(())
     }
 
-    /// Records a member's CPU usage during `window`, and its anonymous memory at the end.
+    /// Records a member's CPU usage during `window`, and its memory at the end.
     async fn observe(
         &self,
         member: &Member,
@@ -122,6 +122,7 @@ impl Footprint {
         let after = member.usage()?;
         figures.set(format!("{prefix}cpu_ms_s"), after.cpu_ms_per_second(&before, started.elapsed()));
         figures.set(format!("{prefix}anonymous_mb"), megabytes(after.anonymous_bytes));
+        figures.set(format!("{prefix}resident_mb"), megabytes(after.resident_bytes));
         Ok(())
     }
 }

@@ -18,6 +18,8 @@ pub mod load;
 mod logins;
 mod operations;
 pub mod overload;
+#[cfg(test)]
+mod published;
 mod rpc;
 pub mod scale;
 mod seccomp;

@@ -85,7 +85,7 @@ pub fn entry<B: Benchmark>() -> Entry {
         option::<PathBuf>("peer", "etcd binary to compare with"),
         option::<PathBuf>("previous", "Previous Cetera binary to compare with"),
         option::<String>("only", "").help(format!("Run only these parts [default: {}]", B::PARTS.join(","))),
-        setting::<usize>("runs", "Runs per part and server; charts show the first", "3", "1"),
+        setting::<usize>("runs", "Runs per part and server; timelines show the first", "3", "1"),
         Arg::new("smoke").long("smoke").action(ArgAction::SetTrue).help("Use small stores and short runs by default"),
         cli::dir_option(),
         option::<PathBuf>("out", "Directory of raw data and charts to update; parts that do not run are kept"),

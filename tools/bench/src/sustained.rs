@@ -6,8 +6,10 @@
 use cetera_testbed::cli::{Arg, ArgMatches};
 
 use crate::kubernetes::{Defaults, Kubernetes, workload};
+use crate::suite::chart::{self, Pair};
 use crate::suite::members::{Members, Transport};
-use crate::suite::results::Figures;
+use crate::suite::results::{Figures, Results, Side};
+use crate::suite::table::summarize;
 use crate::suite::{Benchmark, Job};
 
 /// About 100 MB of objects, which fit in the default quota.
@@ -45,6 +47,21 @@ impl Benchmark for Sustained {
         let revisions = workload::fill(&self.0, &members, figures).await?;
         workload::sustain(&self.0, &members, revisions, figures).await?;
         check_kept_up(figures).map_err(|reason| format!("the server fell behind, so do not publish this run: {reason}"))
+    }
+
+    fn chart(results: &Results, part: &str) -> Option<String> {
+        let [cetera, etcd] = [Side::Current, Side::Peer].map(|side| results.runs(part, side));
+        let pair = |title, name, unit| {
+            Some(Pair { title, unit, values: [summarize(&cetera, name)?, summarize(&etcd, name)?] })
+        };
+        let pairs = [
+            pair("Update latency, median", "update_p50_ms", "ms")?,
+            pair("Update latency, p99", "update_p99_ms", "ms")?,
+            pair("Get latency, median", "get_p50_ms", "ms")?,
+            pair("Get latency, p99", "get_p99_ms", "ms")?,
+            pair("CPU of all members", "cpu_cores", "cores")?,
+        ];
+        Some(chart::bars(["Cetera", &etcd.first()?.version], &pairs))
     }
 }
 

@@ -1,11 +1,11 @@
-//! Draws per-second series as an SVG image.
+//! Draws results as SVG images: lines for per-second series, and bars for single figures.
 //!
 //! The background is transparent and all colors are mid-tones, so one image suits light and dark themes.
 
 use std::fmt::Write as _;
 
 use super::results::{Record, Results, Side};
-use super::table::{grouped, title};
+use super::table::{digits, grouped, title};
 
 const WIDTH: f64 = 720.0;
 /// The left and right edges of a plot.
@@ -16,6 +16,9 @@ const TITLE_HEIGHT: f64 = 26.0;
 const PLOT_HEIGHT: f64 = 120.0;
 /// The height of a title, a plot and its time labels.
 const PANEL_HEIGHT: f64 = 170.0;
+const PAIR_HEIGHT: f64 = 44.0;
+const BAR_LEFT: f64 = 230.0;
+const BAR_MAX: f64 = 400.0;
 const GRAY: &str = "#7a828c";
 /// Blue and orange, which color-blind readers can also tell apart.
 const COLORS: [&str; 2] = ["#2f81f7", "#d9730d"];
@@ -99,10 +102,42 @@ impl<'a> Comparison<'a> {
 /// Draws the panels one above the other. `names` label the two lines, and `mark_name` the dashed lines at `marks`.
 fn draw(names: [&str; 2], panels: &[Panel<'_>], mark_name: &str, marks: &[f64]) -> String {
     let seconds = panels.iter().flat_map(|panel| panel.lines).map(<[f64]>::len).fold(1, usize::max) as f64;
-    let height = LEGEND_HEIGHT + PANEL_HEIGHT * panels.len() as f64;
+    let mut svg = begin(PANEL_HEIGHT * panels.len() as f64, &[names[0], names[1], mark_name]);
+    for (n, panel) in panels.iter().enumerate() {
+        panel.draw(&mut svg, LEGEND_HEIGHT + PANEL_HEIGHT * n as f64, seconds, marks);
+    }
+    svg + "</svg>\n"
+}
+
+/// One figure of both servers.
+#[derive(Debug)]
+pub(crate) struct Pair<'a> {
+    pub(crate) title: &'a str,
+    pub(crate) unit: &'a str,
+    pub(crate) values: [f64; 2],
+}
+
+/// Draws each pair as two labeled bars. They start at zero, and each pair has its own scale.
+pub(crate) fn bars(names: [&str; 2], pairs: &[Pair<'_>]) -> String {
+    let mut svg = begin(PAIR_HEIGHT * pairs.len() as f64, &names);
+    for (n, pair) in pairs.iter().enumerate() {
+        let middle = LEGEND_HEIGHT + PAIR_HEIGHT * (n as f64 + 0.5);
+        text(&mut svg, LEFT, middle + 4.0, "start", pair.title);
+        for ((value, color), y) in pair.values.into_iter().zip(COLORS).zip([middle - 8.0, middle + 8.0]) {
+            let length = BAR_MAX * value / pair.values[0].max(pair.values[1]);
+            let _ = writeln!(svg, r#"<path d="M{BAR_LEFT} {y}h{length:.1}" stroke="{color}" stroke-width="14"/>"#);
+            text(&mut svg, BAR_LEFT + length + 6.0, y + 4.0, "start", &format!("{} {}", digits(value), pair.unit));
+        }
+    }
+    svg + "</svg>\n"
+}
+
+/// Starts an image with a legend, and `height` below it. A third name labels the dashed lines.
+fn begin(height: f64, names: &[&str]) -> String {
+    let height = LEGEND_HEIGHT + height;
     let mut svg = format!(r#"<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" "#);
     let _ = writeln!(svg, r#"viewBox="0 0 {WIDTH} {height}" font-family="sans-serif" font-size="12" fill="{GRAY}">"#);
-    for (n, name) in names.into_iter().chain([mark_name]).enumerate() {
+    for (n, name) in names.iter().enumerate() {
         let left = LEFT + 170.0 * n as f64;
         match COLORS.get(n) {
             Some(color) => curve(&mut svg, &format!("M{left} 12h20"), color),
@@ -110,10 +145,7 @@ fn draw(names: [&str; 2], panels: &[Panel<'_>], mark_name: &str, marks: &[f64]) 
         }
         text(&mut svg, left + 26.0, 16.0, "start", name);
     }
-    for (n, panel) in panels.iter().enumerate() {
-        panel.draw(&mut svg, LEGEND_HEIGHT + PANEL_HEIGHT * n as f64, seconds, marks);
-    }
-    svg + "</svg>\n"
+    svg
 }
 
 /// Rounds up to 1, 2 or 5 times a power of ten, and to at least 1.

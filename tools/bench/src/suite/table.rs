@@ -36,15 +36,18 @@ pub(crate) fn title(record: &Record) -> String {
     if record.side == Side::Previous { format!("previous {}", record.version) } else { record.version.clone() }
 }
 
-/// Formats a figure's median over the runs, or its maximum if it is a worst case.
 fn cell(runs: &[&Record], name: &str) -> String {
+    summarize(runs, name).map_or_else(|| "n/a".to_owned(), digits)
+}
+
+/// Returns a figure's median over the runs, or its maximum if it is a worst case.
+pub(crate) fn summarize(runs: &[&Record], name: &str) -> Option<f64> {
     let numbers = runs.iter().filter_map(|run| run.figures.get(name));
-    let figure = if name.contains("worst") { numbers.reduce(f64::max) } else { median(numbers.collect()) };
-    figure.map_or_else(|| "n/a".to_owned(), digits)
+    if name.contains("worst") { numbers.reduce(f64::max) } else { median(numbers.collect()) }
 }
 
 /// Formats a number with about three significant digits.
-fn digits(number: f64) -> String {
+pub(crate) fn digits(number: f64) -> String {
     match number {
         n if n < 0.0 => format!("-{}", digits(-n)),
         n if n >= 100.0 || n.fract() == 0.0 => grouped(n),
