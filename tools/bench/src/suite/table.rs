@@ -50,7 +50,7 @@ pub(crate) fn summarize(runs: &[&Record], name: &str) -> Option<f64> {
 pub(crate) fn digits(number: f64) -> String {
     match number {
         n if n < 0.0 => format!("-{}", digits(-n)),
-        n if n >= 100.0 || n.fract() == 0.0 => grouped(n),
+        n if n >= 99.95 || n.fract() == 0.0 => grouped(n),
         n if n >= 10.0 => format!("{n:.1}"),
         n => format!("{n:.2}"),
     }
