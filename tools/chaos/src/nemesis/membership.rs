@@ -44,7 +44,7 @@ impl Harness {
     }
 
     /// Asks the leader to transfer leadership to a member, and returns whether it did.
-    pub(super) async fn move_leader_to(&self, to: usize) -> bool {
+    pub async fn move_leader_to(&self, to: usize) -> bool {
         let Some(leader) = self.monitor.leader() else { return false };
         let Some(target_id) = self.monitor.id(to).filter(|_| to != leader) else { return false };
         let request = pb::MoveLeaderRequest { target_id };
