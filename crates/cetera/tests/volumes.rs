@@ -142,13 +142,31 @@ pub(crate) fn await_finding(member: &Member, code: &str) -> String {
     })
 }
 
+/// Waits until a member serves reads, and returns whether they are linearizable. They are not if the others have
+/// committed a put that it has no room for, which it must then report.
+#[track_caller]
+fn await_reads(member: &Member) -> bool {
+    eventually("a read", || {
+        let metrics = member.http_get("/metrics").map_err(|error| error.to_string())?;
+        let serializable = metrics.lines().any(|line| line.contains(r#"code="disk_behind""#) && line.ends_with(" 1"));
+        let read = pb::RangeRequest { key: "keep".into(), serializable, ..Default::default() };
+        let mut client = member.client();
+        client.timeout = Duration::from_secs(1);
+        let found: pb::RangeResponse = client.call("KV/Range", &read).map_err(|status| status.message)?;
+        assert_eq!(found.count, 1);
+        Ok::<_, String>(!serializable)
+    })
+}
+
 /// Has another program take every free byte while a client writes and the members restart.
 fn survive_another_program(volumes: &[Volume], cluster: &Cluster, value: &Bytes) {
     let (mut client, mut acknowledged) = (cluster[0].client(), Vec::new());
     client.timeout = Duration::from_secs(1);
     let assert_reads = || {
-        cluster.settle();
-        cluster.iter().for_each(|member| assert_eq!(count(&member.client(), "keep"), 1));
+        eventually("linearizable reads on a quorum", || {
+            let current = cluster.iter().filter(|member| await_reads(member)).count();
+            if current > cluster.len() / 2 { Ok(()) } else { Err(current) }
+        });
     };
     volumes.iter().for_each(Volume::fill);
     std::thread::scope(|scope| {

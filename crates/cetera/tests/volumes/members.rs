@@ -7,7 +7,7 @@ use cetera_testbed::volume::{Volume, with_own_mounts};
 use cetera_testbed::wait::{eventually, retry};
 
 use super::{
-    AUTO, UNIT, await_finding, await_writes, compact, count, deletion, fill, noise, prepare, put, start,
+    AUTO, UNIT, await_finding, await_reads, await_writes, compact, count, deletion, fill, noise, prepare, put, start,
     survive_another_program, when_it_fits,
 };
 
@@ -141,5 +141,21 @@ fn members_restart_and_serve_reads_while_another_program_takes_every_byte() {
             let (volumes, cluster) = start(sizes, &[]);
             survive_another_program(&volumes, &cluster, &noise(1, UNIT / 4));
         }
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_quorum_serves_reads_if_another_program_fills_one_volume_before_the_others() {
+    with_own_mounts(|| {
+        let (volumes, cluster) = start(&[400; 3], &[]);
+        cluster.move_leader(0);
+        let (client, value) = (cluster[0].client(), noise(1, UNIT / 4));
+        eventually("the full member falls behind", || {
+            volumes[2].fill();
+            when_it_fits(|| put(&client, "early", &value));
+            if await_reads(&cluster[2]) { Err("it is current") } else { Ok(()) }
+        });
+        survive_another_program(&volumes, &cluster, &value);
     });
 }
