@@ -79,7 +79,8 @@ const TABLE: &[(&str, &str)] = &[
     ("auth enable", r#"fails cetera auth enable -- "$K""#),
     ("auth disable", r#"fails cetera auth disable -- "$K""#),
     ("auth status", r#"cetera auth status --debug --user="$N" --password=pw"#),
-    ("status", "formats status"),
+    // The machine's disk may be slow for a moment, which makes the member unhealthy.
+    ("status", "formats status --wait=60s"),
     // The prefix of a limit has at most 1,024 bytes.
     ("limit set", r#"formats limit set --prefix="${K::256}" --keys=1; formats limit set --client="$N" --watches=1"#),
     ("limit set", r#"fails cetera limit set --prefix="$K$(printf %1024s)" --keys=1"#),

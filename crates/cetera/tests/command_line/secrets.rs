@@ -85,7 +85,8 @@ fn a_member_does_not_log_the_passwords_in_its_urls() {
     let mut command = store.shell(&with_halves(script));
     let server = Server::spawn(command.env("PEER", free_address()), &dir.path().join("log")).expect("bash runs");
     server.await_serving();
-    let script = "cetera status; cetera status -w json; cetera migrate status || cetera endpoint health --cluster || :";
+    let script = "cetera status --wait=60s; cetera status --wait=60s -w json
+                  cetera migrate status || cetera endpoint health --cluster || :";
     assert_private(script, &store.ok(&with_halves(script)));
     assert_private("the log", &server.log());
     assert!(server.log().contains("http://********@"));

@@ -117,6 +117,6 @@ fn a_generated_certificate_is_renewed_with_its_key() {
     let read = || ["key.pem", "cert.pem"].map(|name| std::fs::read(files.join(name)).expect("a file"));
     let before = read();
     member.start_with(&flags).await_log("renewed the generated certificate");
-    assert!(!member.await_ready().ok(&["status"]).contains("certificate"));
+    assert!(!member.await_ready().ok(&["status", "--wait=60s"]).contains("certificate"));
     assert_eq!((read()[0] == before[0], read()[1] == before[1]), (true, false));
 }
