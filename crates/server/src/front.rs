@@ -64,6 +64,8 @@ const ARENA_BYTES: usize = 64 << 10;
 const SWEEP_MS: u64 = 1_000;
 /// Tiny messages cost far more in the queue than on the wire, so their number is limited.
 const BACKLOG_MESSAGES: usize = 8 << 10;
+/// The events of 128 unary calls. Smaller batches cost more CPU time per write, and add no throughput.
+const FULL_BATCH_EVENTS: usize = 3 * 128;
 
 /// The calls and queues of one frontend thread, shared by its tasks.
 pub(crate) struct Frontend {
@@ -194,6 +196,11 @@ impl Frontend {
     /// Returns whether so many messages wait for the services that streams should hold back further ones.
     pub(crate) fn is_backlogged(&self) -> bool {
         self.inner.borrow().queue.len() > BACKLOG_MESSAGES
+    }
+
+    /// Returns whether the services should take their input before more is read.
+    fn has_full_batch(&self) -> bool {
+        self.inner.borrow().queue.len() >= FULL_BATCH_EVENTS
     }
 
     pub(crate) fn half_close(&self, call: CallId) {

@@ -7,6 +7,7 @@ mod resends;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::sync::Barrier;
 use std::time::Duration;
 
 use cetera_config::Url;
@@ -29,6 +30,7 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 /// Put and Watch echo. RangeStream sends the number of chunks in its request byte, within its budget. Status never
 /// responds. Compact returns the number of canceled calls once there is one. LeaseLeases returns 100 KiB.
 /// DeleteRange and Hash return 100 KiB in two parts, of which the first is only the prefix. MemberUpdate is refused.
+/// Defragment blocks the thread between two waits on [`PAUSE`]. HashKV returns the number of calls in its batch.
 #[derive(Default)]
 struct Playback {
     methods: HashMap<CallId, MethodId>,
@@ -40,6 +42,8 @@ struct Playback {
 }
 
 const CHUNK_BYTES: usize = 600 << 10;
+
+static PAUSE: Barrier = Barrier::new(2);
 
 fn ok(call: CallId) -> Outbound {
     Outbound::Finish { call, status: Status { code: 0, message: String::new() } }
@@ -73,6 +77,7 @@ impl Playback {
 
 impl Services for Playback {
     fn handle(&mut self, batch: &mut Vec<Inbound>, out: &mut Vec<Outbound>) {
+        let calls = batch.iter().filter(|inbound| matches!(inbound, Inbound::Open { .. })).count();
         for inbound in batch.drain(..) {
             match inbound {
                 Inbound::Open { call, method, .. } => drop(self.methods.insert(call, method.id)),
@@ -95,6 +100,11 @@ impl Services for Playback {
                     }
                     MethodId::DeleteRange | MethodId::Hash => {
                         out.push(Outbound::Part { call, data: prefix(100 << 10).to_vec().into(), is_last: false });
+                    }
+                    MethodId::Defragment => (0..2).for_each(|_| _ = PAUSE.wait()),
+                    MethodId::HashKv => {
+                        out.push(Outbound::Message { call, slices: vec![calls.to_be_bytes().to_vec().into()] });
+                        out.push(ok(call));
                     }
                     MethodId::Compact => self.compacts.push(call),
                     MethodId::Range => {
@@ -269,6 +279,37 @@ async fn unary(sender: &mut SendRequest<Bytes>, path: &str, headers: &[(&str, &s
     let (response, mut stream) = call(sender, path, headers);
     stream.send_data(data, true).expect("open");
     finish(response).await
+}
+
+#[test]
+fn a_full_batch_does_not_wait_for_the_other_readable_connections() {
+    const CALLS: usize = 64;
+    let server = start(1);
+    let begin = |sender: &SendRequest<Bytes>, method: &str| {
+        let (response, mut stream) = call(&mut sender.clone(), &format!("/etcdserverpb.Maintenance/{method}"), &[]);
+        stream.send_data(framed(b""), true).expect("open");
+        response
+    };
+    let meet = || tokio::task::spawn_blocking(|| PAUSE.wait());
+    client(async {
+        let (mut senders, mut responses) = (Vec::new(), Vec::new());
+        for _ in 0..16 {
+            let sender = connect(server.address).await;
+            finish(begin(&sender, "HashKV")).await;
+            senders.push(sender);
+        }
+        let _pause = begin(&senders[0], "Defragment");
+        meet().await.expect("the thread blocks");
+        for sender in &senders {
+            responses.extend((0..CALLS).map(|_| begin(sender, "HashKV")));
+            tokio::task::yield_now().await;
+        }
+        meet().await.expect("the thread continues");
+        for response in responses {
+            let calls = usize::from_be_bytes(*finish(response).await.data.last_chunk().expect("a count"));
+            assert!(calls <= FULL_BATCH_EVENTS + CALLS, "a batch of {calls} calls");
+        }
+    });
 }
 
 #[test]

@@ -7,9 +7,10 @@ mod mail;
 mod pool;
 mod timer;
 
+use std::cell::RefCell;
 use std::future::Future;
 use std::io;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -244,11 +245,12 @@ impl FrontendThread {
                 keepalive_timeout: options.keepalive_timeout,
             },
             handshaker: Handshaker::default(),
+            pump: Weak::new(),
         };
         let inbox = Arc::clone(&self.pool.inboxes[self.number]);
         let local = LocalSet::new();
         local.block_on(runtime, async move {
-            let mut pump = Pump {
+            let pump = Rc::new(RefCell::new(Pump {
                 connections,
                 services,
                 inbox,
@@ -258,12 +260,13 @@ impl FrontendThread {
                 batch: Vec::new(),
                 mail: Vec::new(),
                 out: Vec::new(),
-                started: false,
+                waker: None,
                 has_interest: false,
                 stop: None,
-            };
+            }));
+            pump.borrow_mut().connections.pump = Rc::downgrade(&pump);
             // Spawn the pump so that it is polled in turn with the connections instead of before each one.
-            let _ = spawn_local(std::future::poll_fn(move |cx| pump.turn(cx))).await;
+            let _ = spawn_local(std::future::poll_fn(move |cx| pump.borrow_mut().turn(cx))).await;
         });
     }
 }
@@ -274,12 +277,13 @@ struct Connections {
     http: Rc<dyn HttpService>,
     http2: Http2Options,
     handshaker: Handshaker,
+    pump: Weak<RefCell<Pump>>,
 }
 
 impl Connections {
     fn serve(&self, connection: NewConnection, share: Share) {
         let this = self.clone();
-        spawn_local(async move {
+        let mut task = Box::pin(async move {
             let (serving, _share, _counted) = (connection.serving, share, Arc::clone(&connection.counted));
             let local_address = this.frontend.observer.tracer.as_ref().and_then(|_| connection.local_address());
             // The large futures are boxed, so that a connection holds only the memory of its current stage.
@@ -301,6 +305,16 @@ impl Connections {
                 }
             }
         });
+        let (frontend, pump) = (Rc::clone(&self.frontend), Weak::clone(&self.pump));
+        spawn_local(std::future::poll_fn(move |cx| {
+            let polled = task.as_mut().poll(cx);
+            if frontend.has_full_batch()
+                && let Some(pump) = pump.upgrade()
+            {
+                pump.borrow_mut().turn_early();
+            }
+            polled
+        }));
     }
 }
 
@@ -318,7 +332,8 @@ struct Pump {
     batch: Vec<Inbound>,
     mail: Vec<Mail>,
     out: Vec<Outbound>,
-    started: bool,
+    /// Wakes the pump's own task, once that has started.
+    waker: Option<Waker>,
     /// Whether the inbox may be holding back changes.
     has_interest: bool,
     stop: Option<Stop>,
@@ -327,8 +342,8 @@ struct Pump {
 impl Pump {
     /// Passes all pending input through the services, up to [`PASSES_MAX`] times.
     fn turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if !self.started {
-            self.started = true;
+        if self.waker.is_none() {
+            self.waker = Some(cx.waker().clone());
             self.inbox.put(|waiting| waiting.pump = Some(cx.waker().clone()));
         }
         // The thread is quiet if it woke only for a tick.
@@ -388,6 +403,16 @@ impl Pump {
             Some(Stop::Hard) => Poll::Ready(()),
             Some(Stop::Graceful) if self.connections.frontend.is_idle() => Poll::Ready(()),
             _ => Poll::Pending,
+        }
+    }
+
+    /// Takes a turn within a connection's task. The pump's own task is queued behind all readable connections, so the
+    /// log and the other members would have nothing to do until the last of those had been read.
+    fn turn_early(&mut self) {
+        if let Some(waker) = self.waker.clone()
+            && self.turn(&mut Context::from_waker(&waker)).is_ready()
+        {
+            waker.wake();
         }
     }
 
