@@ -17,6 +17,8 @@ use crate::suite::members::{Members, Transport};
 use crate::suite::results::{Figures, Side};
 use crate::suite::{Benchmark, Job, setting, window};
 
+/// Ends the name of a part that turns compression on.
+const COMPRESSED: &str = "-compressed";
 /// The share of the offered updates that must complete in the measured time.
 const MIN_COMPLETED_SHARE: f64 = 0.95;
 /// The time allowed for everything but the measurement.
@@ -31,7 +33,7 @@ pub struct Everyday {
 impl Benchmark for Everyday {
     const NAME: &str = "everyday";
     const ABOUT: &str = "Measure CPU time and disk bytes per update at fixed rates, beside a minimal program";
-    const PARTS: &[&str] = &["one-200", "one-1000", "three-200", "three-1000"];
+    const PARTS: &[&str] = &["one-200", "one-1000", "three-200", "three-1000", "three-1000-compressed"];
     const EVERY_SERVER_MUST_PASS: bool = true;
 
     fn args() -> Vec<Arg> {
@@ -42,13 +44,19 @@ impl Benchmark for Everyday {
         Ok(Everyday { window: window(args)? })
     }
 
+    fn supports_etcd(part: &str) -> bool {
+        !part.ends_with(COMPRESSED)
+    }
+
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        let (size, rate) = job.part.split_once('-').expect("a part names a size and a rate");
+        let (size, rate) =
+            job.part.trim_end_matches(COMPRESSED).split_once('-').expect("a part names a size and a rate");
         let (count, rate) = (if size == "one" { 1 } else { 3 }, rate.parse().expect("the rate is a number"));
-        let members = Members::start(job, count, Transport::Plain, &[]).await?;
+        let compression = job.part.ends_with(COMPRESSED).then(|| "--compression=on".to_owned());
+        let members = Members::start(job, count, Transport::Plain, compression.as_slice()).await?;
         members.guard(self.window + SETUP_TIMEOUT, self.update(&members, rate, figures)).await?;
         drop(members);
-        if job.side == Side::Current {
+        if job.side == Side::Current && compression.is_none() {
             let cpu = floor::cpu_per_update(job.dir, count, rate, self.window).await;
             figures
                 .set("floor_cpu_us_op", cpu.map_err(|error| format!("the floor failed: {error}"))?.as_secs_f64() * 1e6);

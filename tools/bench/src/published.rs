@@ -6,9 +6,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::apiserver::ApiServer;
 use crate::cluster::Cluster;
 use crate::everyday::Everyday;
 use crate::footprint::Footprint;
+use crate::large_values::LargeValues;
 use crate::single::Single;
 use crate::slow_disk::SlowDisk;
 use crate::suite::Benchmark;
@@ -19,10 +21,12 @@ use crate::sustained::Sustained;
 const RESULTS: &str = "docs/reference/benchmarks";
 
 /// The benchmarks that blocks can name, and their parts.
-const BENCHMARKS: [(&str, &[&str]); 6] = [
+const BENCHMARKS: [(&str, &[&str]); 8] = [
+    (ApiServer::NAME, ApiServer::PARTS),
     (Cluster::NAME, Cluster::PARTS),
     (Everyday::NAME, Everyday::PARTS),
     (Footprint::NAME, Footprint::PARTS),
+    (LargeValues::NAME, LargeValues::PARTS),
     (Single::NAME, Single::PARTS),
     (SlowDisk::NAME, SlowDisk::PARTS),
     (Sustained::NAME, Sustained::PARTS),
