@@ -33,5 +33,5 @@ jobs:
           generate-run-shell: false
       # The kubelet step needs cgroup v1, which hosted runners lack.
       - run: >-
-          ./scripts/test --weekly etcd-3.6 s3 compat libraries install kubernetes apiserver console-schema package
-          release chart dashboard site file-systems everything arm64 windows macos counts
+          ./scripts/test --weekly etcd-3.6 s3 compat libraries install outside kubernetes apiserver console-schema
+          package release chart dashboard site file-systems everything arm64 windows macos counts
