@@ -4,7 +4,7 @@ use cetera_proto::etcdserverpb as pb;
 
 use super::{Client, Cluster, initial_cluster};
 use crate::calls::Status;
-use crate::wait::retry;
+use crate::wait::{retry, until};
 
 /// The errors of a request that an election interrupts. etcd never responds to an interrupted membership change.
 pub const ELECTION: &[&str] =
@@ -39,6 +39,9 @@ impl Cluster {
     /// Prepares a member that can join once it has been added, and returns its index. It runs the first one's program.
     #[track_caller]
     pub fn prepare_joiner(&mut self, is_learner: bool) -> usize {
+        // etcd serves requests before it decides the cluster version, but a member that joins that early exits.
+        let leader = &self[self.leader()];
+        until("the cluster version", || !leader.http_get("/version").is_ok_and(|page| page.contains("not_decided")));
         let (index, urls) =
             (self.len(), self.member_list().into_iter().flat_map(|it| it.peer_urls).collect::<Vec<_>>());
         self.prepare(self[0].launch.program.clone(), &format!("m{}", index + 1));
