@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_archive::store::{Object, StoreErrorKind};
+use cetera_storage::vfs::background::unlink_paced;
 
 use self::{listing::Listing, root::Root, staging::Staged};
 use super::{Access, Backend, Download, Mode, Parts, failure::Failure, runtime::Runtime};
@@ -91,7 +92,8 @@ impl Backend for Directory {
     /// Needs no free space. It syncs the deletion, because retention relies on the order of its deletes.
     fn delete(&self, path: &str) -> Result<(), Failure> {
         self.run(path, self.timeout, |root, path| {
-            root.unless_missing(&path, fs::remove_file(&path))?;
+            let open = || File::options().read(true).write(true).open(&path);
+            root.unless_missing(&path, unlink_paced(open, || fs::remove_file(&path)))?;
             root.unless_missing(&path, root::sync_parent(&path))?;
             root.remove_empty_parents(&path);
             Ok(())

@@ -293,8 +293,8 @@ impl Sink {
         file.write_at(&[data], self.at.offset).map_err(io_error(&path))?;
         let behind = SnapshotPosition { file: self.at.file, offset: self.at.offset + data.len() as u64 };
         let piece = self.at.offset - self.at.offset % WRITE_OUT_BYTES;
-        if behind.offset >= piece + WRITE_OUT_BYTES {
-            file.write_out(piece, WRITE_OUT_BYTES);
+        if behind.offset >= of.bytes.min(piece + WRITE_OUT_BYTES) {
+            file.write_out(piece, behind.offset - piece);
         }
         if behind.offset == of.bytes {
             file.sync_data().map_err(io_error(&path))?;

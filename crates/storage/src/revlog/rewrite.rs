@@ -638,15 +638,17 @@ impl OutputSegment {
             return Ok(());
         }
         let name = segment::file_name(self.id);
+        let write = |file: &dyn File, parts: &[&[u8]], offset| {
+            let len = parts.iter().map(|part| part.len() as u64).sum();
+            file.write_at(parts, offset).map(|()| file.write_out(offset, len))
+        };
         match &self.file {
-            Some(file) => {
-                file.write_at(&[bytes], self.written).map(|()| file.write_out(self.written, bytes.len() as u64))
-            }
+            Some(file) => write(&**file, &[bytes], self.written),
             None => {
                 let file = files.vfs.create(&files.dir.join(&name)).map_err(LogError::io(&name, "create"))?;
                 files.names.push(name.clone());
                 self.written = SEGMENT_HEADER;
-                self.file.insert(file).write_at(&[&segment::header(self.id), bytes], 0)
+                write(&**self.file.insert(file), &[&segment::header(self.id), bytes], 0)
             }
         }
         .map_err(LogError::io(&name, "write"))?;

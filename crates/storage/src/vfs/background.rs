@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+pub use super::closer::unlink_paced;
 pub use super::writeback::{is_on_local_disk, write_out};
 
 /// The smallest piece. A disk writes it in about a millisecond.

@@ -4,19 +4,33 @@
 use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{OnceLock, mpsc};
-use std::thread;
 use std::time::Instant;
+use std::{io, thread};
 
 use memmap2::MmapRaw;
 
-use super::background::{Activity, DISK, is_on_local_disk};
+use super::background::{Activity, DISK};
+use super::writeback::is_on_local_disk;
 
+/// Size from which a file is closed in the background.
+pub(super) const LARGE_FILE_BYTES: u64 = 1 << 20;
 /// Maximum number of files that wait to be closed. It covers the release of the longest write-ahead log.
 const FILES_MAX: usize = 4_096;
 /// Freeing this many bytes occupies a disk that discards them for about as long as writing one.
 const FREED_PER_WRITTEN: u64 = 4;
 
 type Closing = (File, Vec<MmapRaw>);
+
+/// Calls `unlink`, and frees the file's blocks at the pace of background I/O. `open` must open that file for writing.
+pub fn unlink_paced<T>(open: impl FnOnce() -> io::Result<File>, unlink: impl FnOnce() -> T) -> T {
+    // A file server would keep an open file under another name, which blocks the removal of its directory.
+    let file = DISK.is_pacing().then(open).and_then(Result::ok).filter(is_on_local_disk);
+    let result = unlink();
+    if let Some(file) = file.filter(|file| file.metadata().is_ok_and(|it| it.len() >= LARGE_FILE_BYTES)) {
+        close_later(file, Vec::new());
+    }
+    result
+}
 
 pub(super) fn close_later(file: File, maps: Vec<MmapRaw>) {
     static CLOSER: OnceLock<mpsc::SyncSender<Closing>> = OnceLock::new();
@@ -92,5 +106,31 @@ mod tests {
         file.set_len(4 << 20).unwrap();
         shrink(&file, 4 << 20);
         assert_eq!(file.metadata().unwrap().len(), 0);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_closed_file_is_shrunk_after_its_removal_from_a_local_disk() {
+        use std::os::unix::fs::OpenOptionsExt as _;
+        use std::time::Duration;
+
+        use crate::vfs::Vfs as _;
+
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        File::create(&path).unwrap().set_len(4 << 20).unwrap();
+        // Such a handle shows the length, but does not count as a reader.
+        let observer = File::options().read(true).custom_flags(libc::O_PATH).open(&path).unwrap();
+        let expected = if is_on_local_disk(&observer) { 0 } else { 4 << 20 };
+        let deadline = Instant::now() + Duration::from_secs(60);
+
+        DISK.logged(deadline, 100, false);
+        crate::datadir::pin(dir.path()).unwrap().remove(&path).unwrap();
+        while observer.metadata().unwrap().len() != expected {
+            assert!(Instant::now() < deadline, "the file was not shrunk");
+            thread::sleep(Duration::from_millis(5));
+        }
+        DISK.logged(deadline, 100, true);
+        assert!(!path.exists());
     }
 }

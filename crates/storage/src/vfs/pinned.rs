@@ -13,7 +13,7 @@ use std::{fs, io};
 use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::io::Errno;
 
-use super::background::DISK;
+use super::closer::unlink_paced;
 use super::real::{DIR_MODE, FILE_MODE, RealFile, RealLock, free_bytes_in};
 use super::{File, Lock, Loss, RealVfs, Vfs};
 
@@ -218,10 +218,8 @@ impl Vfs for PinnedVfs {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        // Nothing keeps a checkpoint open, so without this handle, all of its blocks would be freed at once.
-        let is_paced = self.need_of(path) == Some(Need::Any) && DISK.is_pacing();
-        let _handle = is_paced.then(|| self.open_with(path, OFlags::RDWR).and_then(RealFile::new));
-        self.unlink(path, || self.at(path, false, |dir, path| Ok(rustix::fs::unlinkat(dir, path, AtFlags::empty())?)))
+        let unlink = || self.at(path, false, |dir, path| Ok(rustix::fs::unlinkat(dir, path, AtFlags::empty())?));
+        unlink_paced(|| self.open_with(path, OFlags::RDWR), || self.unlink(path, unlink))
     }
 
     fn remove_dir(&self, dir: &Path) -> io::Result<()> {

@@ -22,7 +22,8 @@ use std::{
 use memmap2::{Advice, MmapOptions, MmapRaw, UncheckedAdvice};
 use rustix::io::Errno;
 
-use super::{File, Lock, Vfs, closer::close_later, direct::Direct, unreadable, writeback};
+use super::closer::{LARGE_FILE_BYTES, close_later};
+use super::{File, Lock, Vfs, direct::Direct, unreadable, writeback};
 
 /// Maximum number of slices per `pwritev` call, which is the kernel's limit.
 const MAX_IO_SLICES: usize = 1024;
@@ -38,8 +39,6 @@ const MAP_CLASSES: usize = 32;
 /// Number of bytes that [`File::load`] reads at a time.
 #[cfg(target_os = "linux")]
 const LOAD_CHUNK_BYTES: usize = 64 << 10;
-/// Size from which a file is closed in the background.
-const LARGE_FILE_BYTES: u64 = 1 << 20;
 
 /// The files contain all client data, so only their owner has access (etcd `PrivateFileMode`, `PrivateDirMode`).
 pub(super) const FILE_MODE: u32 = 0o600;
