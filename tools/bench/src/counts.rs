@@ -30,6 +30,9 @@ const FLAGS: [&str; 4] = [
     "--warning-apply-duration=1m",
     "--warning-unary-request-duration=1m",
 ];
+/// A heartbeat during a write repeats its append. At the default interval, the phase of a row's schedule would decide
+/// how many writes that affects.
+const RARE_HEARTBEATS: &str = "--heartbeat-interval=1000";
 /// Holds the data, because waiting for a disk would change the order in which threads run.
 const TMPFS: &str = "/dev/shm";
 /// Lets the servers finish their work after startup, such as preallocating the WAL.
@@ -110,7 +113,11 @@ impl Counts {
             })
         };
         let size = if job.part == "one" { 1 } else { 3 };
-        let members = Members::start_adjusted(job, size, Transport::Plain, &self.flags, adjust, Launch::start).await?;
+        let mut flags = self.flags.clone();
+        if size > 1 {
+            flags.insert(0, RARE_HEARTBEATS.to_owned());
+        }
+        let members = Members::start_adjusted(job, size, Transport::Plain, &flags, adjust, Launch::start).await?;
         members.guard(TIMEOUT, self.count_rows(job, &members, figures)).await
     }
 
