@@ -86,7 +86,7 @@ pub(crate) fn resume_after_job<N: NodeAccess>(
             propose_hashed(cx, &pending, &hash.concat())
         }
         Wait::Compared { log_in, .. } => {
-            result.inspect_err(|status| log_rejected_login(cx, &log_in.name, &status.message))?;
+            result.map_err(|status| log_in::reject(cx, &log_in.name, status))?;
             log_in::assign(cx, log_in)
         }
         Wait::Read(_) | Wait::FeatureRaise(_) | Wait::LogIn(_) => {

@@ -145,13 +145,15 @@ impl Logins {
         now_ms: u64,
         unix_ms: impl FnOnce() -> u64,
     ) -> Option<(User, Option<jwt::Unverified<'a>>)> {
+        let stored = || {
+            let tokens = self.simple.read().unwrap_or_else(PoisonError::into_inner);
+            tokens.user_of(token, now_ms).map(|name| (User { name, auth_revision: None }, None))
+        };
         match &self.tokens {
-            Tokens::Simple => {
-                let tokens = self.simple.read().unwrap_or_else(PoisonError::into_inner);
-                tokens.user_of(token, now_ms).map(|name| (User { name, auth_revision: None }, None))
-            }
+            Tokens::Simple => stored(),
             Tokens::Signed { method, signer, .. } => {
-                let read = jwt::read(token, *method)?;
+                // Only `assign_local` stores a token here.
+                let Some(read) = jwt::read(token, *method) else { return stored() };
                 let digest = self.secret.digest(&[b"signed", token.as_bytes()]);
                 if !self.signed.contains(&digest) {
                     if !signer.verify(read.signed.as_bytes(), &read.signature) {
@@ -198,6 +200,18 @@ impl Logins {
             }
             Tokens::Off => return Err(Error::AuthFailed.into()),
         }
+        Ok(self.random_prefix())
+    }
+
+    /// Issues a token that only this member accepts, even if its other tokens are signed.
+    pub(crate) fn assign_local(&self, user: &str, now_ms: u64) -> String {
+        let token = format!("{}.0", self.random_prefix());
+        let effect = TokenEffect::Assigned { token: token.clone(), user: user.to_owned() };
+        self.simple.write().unwrap_or_else(PoisonError::into_inner).apply(&effect, now_ms);
+        token
+    }
+
+    fn random_prefix(&self) -> String {
         let mut counter = Vec::new();
         let random = || loop {
             match counter.pop() {
@@ -205,7 +219,7 @@ impl Logins {
                 None => counter.extend(self.random_bytes()),
             }
         };
-        Ok(tokens::random_prefix(random))
+        tokens::random_prefix(random)
     }
 
     /// Issues a signed token for an authenticated user. Returns `None` if this member does not sign tokens.
@@ -269,6 +283,25 @@ mod tests {
 
         fn verify(&self, text: &[u8], signature: &[u8]) -> bool {
             text == signature
+        }
+    }
+
+    #[test]
+    fn only_its_issuer_accepts_a_local_token() {
+        let signed = || Tokens::Signed { method: SignMethod::Es256, ttl: Duration::ZERO, signer: Box::new(Echo) };
+        for tokens in [[Tokens::Simple, Tokens::Simple], [signed(), signed()]] {
+            let [issuer, other] = tokens.map(|tokens| {
+                Logins::new(LoginOptions {
+                    tokens,
+                    token_ttl_ms: 0,
+                    certificates: false,
+                    bcrypt_cost: 4,
+                    secret: [1; 32],
+                })
+            });
+            let token = issuer.assign_local("root", 0);
+            let user = |logins: &Logins| logins.name_of(Some(token.as_bytes()), None, 0, || 0);
+            assert_eq!((user(&issuer).as_deref(), user(&other)), (Some("root"), None));
         }
     }
 

@@ -3,6 +3,10 @@
 //! After a read confirmation, a background thread compares the password with the stored hash. The entry that assigns
 //! the token then goes into the Raft log without the password. If the user's password has changed by the time that
 //! entry is applied, the login starts over. Rejecting an unknown user takes as long as rejecting a wrong password.
+//!
+//! A member that has lost its data directory can neither confirm a read nor apply an entry, but may hold the last copy
+//! of the data. So that an operator can save a snapshot, it logs in a user with the root role by itself. The password
+//! may have changed since, so no other member accepts that token.
 
 use std::sync::Arc;
 
@@ -11,7 +15,7 @@ use cetera_mvcc::View;
 use cetera_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest};
 use cetera_proto::wire::raft_request;
 use cetera_state::Applied;
-use cetera_state::auth::{AuthError, TokenEffect};
+use cetera_state::auth::{AuthError, Identity, Requirement};
 use prost::Message as _;
 
 use super::log_rejected_login;
@@ -21,22 +25,45 @@ use crate::calls::Call;
 use crate::calls::wait::auth::{LogIn, Wait};
 use crate::context::{Context, decode};
 use crate::service::CallResult;
-use crate::status::Error;
-use crate::transport::CallId;
+use crate::status::{Code, Error, other};
+use crate::transport::{CallId, Status};
 
 /// Maximum number of attempts per login. A user whose password changes faster than that has no use for a token.
 const TRIES_MAX: u32 = 5;
+const UNCONFIRMED_REJECTION: &str =
+    "etcdserver: authentication failed: this member accepts only the password from before it lost its data directory";
 
 pub(super) fn begin<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> CallResult {
     let AuthenticateRequest { name, password } = decode(body)?;
     // Ignore the caller's credentials, so that an expired token does not prevent it from getting a new one.
     let call = Call { caller: Caller::default(), ..call };
-    let id = call.id;
-    cx.confirm(id, Wait::LogIn(Box::new(LogIn { call, name, password, hash: None, tries: 0 })));
+    let log_in = Box::new(LogIn { call, name, password, hash: None, tries: 0 });
+    if is_rescue(cx, &log_in.name) {
+        return compare(cx, log_in);
+    }
+    cx.confirm(log_in.call.id, Wait::LogIn(log_in));
     Ok(())
 }
 
-/// Compares the password with the hash in the confirmed state.
+/// Returns whether a user's login skips the read confirmation. The only member of a cluster passes it anyway.
+fn is_rescue<N: NodeAccess>(cx: &Context<N>, user: &str) -> bool {
+    let (published, auth) = (&cx.published, &cx.published.auth);
+    published.directory_loss.is_some()
+        && published.members.len() > 1
+        && auth.is_enabled()
+        && auth.check(Identity { user, revision: auth.revision() }, Requirement::Root).is_ok()
+}
+
+/// Logs a wrong password, and returns the error. Unless the state was confirmed, the client should try another member.
+pub(super) fn reject<N: NodeAccess>(cx: &Context<N>, user: &str, status: Status) -> Status {
+    log_rejected_login(cx, user, &status.message);
+    if is_rescue(cx, user) {
+        return other(Code::Unavailable, UNCONFIRMED_REJECTION);
+    }
+    status
+}
+
+/// Compares the password with the stored hash.
 pub(super) fn compare<N: NodeAccess>(cx: &mut Context<N>, mut log_in: Box<LogIn>) -> CallResult {
     log_in.tries += 1;
     log_in.hash = match cx.published.auth.credentials(&log_in.name) {
@@ -70,23 +97,18 @@ pub(super) fn compare<N: NodeAccess>(cx: &mut Context<N>, mut log_in: Box<LogIn>
 pub(super) fn assign<N: NodeAccess>(cx: &mut Context<N>, log_in: Box<LogIn>) -> CallResult {
     let simple_token = cx.logins.generate_token()?;
     if cx.published.directory_loss.is_some() {
-        return assign_locally(cx, &log_in, &simple_token);
+        return assign_locally(cx, &log_in);
     }
     let request = InternalAuthenticateRequest { name: log_in.name.clone(), password: String::new(), simple_token };
     let call = log_in.call.clone();
     cx.propose_for(&call, raft_request::AUTHENTICATE, &request.encode_to_vec(), Wait::LogIn(log_in))
 }
 
-/// Issues a token without a log entry, so that an operator can save the snapshot of a member that has lost its data
-/// directory. Such a member applies nothing more, and only a sole voter gets past the read confirmation.
-fn assign_locally<N: NodeAccess>(cx: &mut Context<N>, log_in: &LogIn, prefix: &str) -> CallResult {
+/// Issues a token without a log entry.
+fn assign_locally<N: NodeAccess>(cx: &mut Context<N>, log_in: &LogIn) -> CallResult {
     let current = cx.published.auth.credentials(&log_in.name).ok();
-    let current = current.filter(|it| Some(&it.password_hash) == log_in.hash.as_ref()).ok_or(Error::AuthOldRevision)?;
-    let token = cx.logins.sign(&log_in.name, &current, cx.node.unix_ms()).unwrap_or_else(|| {
-        let token = format!("{prefix}.0");
-        cx.logins.apply(&[TokenEffect::Assigned { token: token.clone(), user: log_in.name.clone() }], cx.node.now_ms());
-        token
-    });
+    current.filter(|it| Some(&it.password_hash) == log_in.hash.as_ref()).ok_or(Error::AuthOldRevision)?;
+    let token = cx.logins.assign_local(&log_in.name, cx.node.now_ms());
     cx.respond_message(log_in.call.id, &AuthenticateResponse { header: None, token });
     Ok(())
 }

@@ -97,7 +97,7 @@ fn a_starting_member_is_unready_while_the_cluster_cannot_lose_another() {
     site.await_full_strength();
 }
 
-fn with_auth(mut site: Site) -> Site {
+pub(super) fn with_auth(mut site: Site) -> Site {
     let file = site.hosts.dir.path().join("password");
     std::fs::write(&file, "secret\r\n").expect("the directory is writable");
     site.flags.push(format!("--root-password-file={}", file.display()));

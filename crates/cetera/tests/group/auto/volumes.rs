@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cetera_testbed::Member;
+use cetera_testbed::cluster::settle;
 use cetera_testbed::shell::succeed;
 
+use super::changes::with_auth;
 use super::{Site, await_page};
 use crate::ctl::{Ctl as _, ctl};
 use crate::group::listing;
@@ -76,6 +78,40 @@ fn a_sole_member_whose_directory_is_deleted_rejects_writes_and_keeps_the_last_co
     let file = site.hosts.dir.path().join("last.db");
     site.hosts[0].ok(&["snapshot", "save", &file.to_string_lossy()]);
     assert!(fs::read(file).expect("a snapshot").windows(4).any(|bytes| bytes == b"kept"));
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn root_saves_the_last_copy_with_its_password_after_every_directory_is_deleted() {
+    for is_signed in [false, true] {
+        let mut site = with_auth(Site::new(3));
+        if is_signed {
+            let key = site.hosts.dir.path().join("key");
+            fs::write(&key, "s".repeat(32)).expect("the directory is writable");
+            site.flags.push(format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.display()));
+        }
+        let site = site.bootstrap();
+        site.hosts[0].ok(&["user", "add", "reader:secret"]);
+        settle(&site.hosts[..3]);
+        // While the others have a quorum, a member that notices its loss replaces itself.
+        let members = &site.hosts[..3];
+        members.iter().for_each(Member::pause);
+        members.iter().for_each(|member| fs::remove_dir_all(member.data_dir()).expect("the data directory exists"));
+        members.iter().for_each(Member::resume);
+        members.iter().for_each(|member| await_page(member, "/readyz", "DATA DIRECTORY LOST"));
+
+        let file = site.hosts.dir.path().join("last.db").to_string_lossy().into_owned();
+        let save = |user| ctl(members[0].address(), &["snapshot", "save", &file, "--user", user]);
+        let refusal = save("root:wrong").expect_err("the password is wrong");
+        assert!(refusal.contains("only the password from before"), "{refusal}");
+        save("reader:secret").expect_err("the user lacks the root role");
+        assert!(!Path::new(&file).exists());
+        for member in members {
+            member.ok(&["snapshot", "save", &file]);
+            assert!(fs::read(&file).expect("a snapshot").windows(4).any(|bytes| bytes == b"kept"));
+            fs::remove_file(&file).expect("the snapshot exists");
+        }
+    }
 }
 
 #[test]
