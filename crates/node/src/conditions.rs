@@ -88,6 +88,8 @@ pub struct Row {
     pub is_unreliable: bool,
     /// The member acknowledges no write in time, so it does not count toward an available cluster.
     pub is_silent: bool,
+    /// More free space on the member's volumes ends the condition.
+    pub lacks_space: bool,
 }
 
 impl Row {

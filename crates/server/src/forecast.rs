@@ -13,7 +13,6 @@ use cetera_config::{Config, Retention};
 use cetera_formats::printable;
 use cetera_mvcc::View;
 use cetera_node::auto::{Report, Topic, Warning};
-use cetera_node::conditions::Condition;
 use cetera_node::space::Budget;
 use cetera_node::{Published, evidence};
 use cetera_storage::compression::Part;
@@ -32,13 +31,6 @@ const BASELINE_DIVISOR: u64 = 50;
 const RECORD_BYTES: u64 = 24;
 /// The most folders and keys that are examined to find a prefix.
 const FOLDERS_MAX: (usize, usize) = (2_000, 100_000);
-const LACKS_SPACE: [Condition; 5] = [
-    Condition::DiskFull,
-    Condition::DiskFullAlone,
-    Condition::DiskBehind,
-    Condition::SnapshotSpace,
-    Condition::LogFull,
-];
 const QUARANTINE: &str = " Its directory member/wrong-state holds the data that a repair has replaced, and can be \
     moved to another volume.";
 
@@ -50,8 +42,8 @@ pub(crate) struct Forecast(Mutex<Estimates>);
 struct Estimates {
     compacts_when_full: bool,
     warnings: Vec<Warning>,
-    /// Whether a finished repair has left the replaced state on the disk.
-    has_quarantine: bool,
+    /// The sentences that tell an operator where to make room.
+    space_advice: String,
     /// While the store is filling something, the size of each folder a short while ago.
     baseline: Option<Sizes>,
 }
@@ -62,9 +54,9 @@ impl Forecast {
     pub(crate) fn add_to(&self, report: &mut Report) {
         let estimates = self.lock();
         (report.warnings, report.compacts_when_full) = (estimates.warnings.clone(), estimates.compacts_when_full);
-        for finding in report.findings.iter_mut().filter(|_| estimates.has_quarantine) {
-            if finding.condition().is_some_and(|it| LACKS_SPACE.contains(&it)) {
-                finding.text += QUARANTINE;
+        for finding in report.findings.iter_mut() {
+            if finding.condition().is_some_and(|it| it.row().lacks_space) {
+                finding.text += &estimates.space_advice;
             }
         }
     }
@@ -127,6 +119,7 @@ pub(crate) struct Forecaster {
     /// The directories of the write-ahead log and of the store, and the space that each must keep free.
     dirs: [PathBuf; 2],
     reserve_bytes: u64,
+    has_wal_dir: bool,
     budget: Budget,
     quota_bytes: Option<u64>,
     /// History does not count toward an outage that is further away than this, because compaction will come first.
@@ -156,6 +149,7 @@ impl Forecaster {
             vfs,
             dirs: [member.join(datadir::WAL), member],
             reserve_bytes: budget.reserve(),
+            has_wal_dir: config.wal_dir.is_some(),
             budget,
             quota_bytes: config.quota_bytes,
             history_horizon,
@@ -187,8 +181,8 @@ impl Forecaster {
         let warnings = warnings.chain(self.restore_warning(bytes, saved, is_automatic));
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();
         let is_filling = !published.alarms.is_empty() || warnings.iter().any(Warning::is_of_keys);
-        let quarantined = self.vfs.list(&self.dirs[1].join(evidence::DIRECTORY)).unwrap_or_default();
-        forecast.lock().has_quarantine = !quarantined.is_empty() && !published.fenced;
+        let space_advice = self.space_advice(published.fenced);
+        forecast.lock().space_advice = space_advice;
         forecast.lock().warnings = warnings;
         forecast.lock().compacts_when_full = self.history_horizon.is_zero() && !published.is_learner;
         if !is_filling {
@@ -198,6 +192,19 @@ impl Forecaster {
             let earlier = self.next_baseline.replace((sizes.clone(), bytes));
             forecast.lock().baseline = Some(earlier.map_or(sizes, |(earlier, _)| earlier));
         }
+    }
+
+    /// Gives the free space of each volume if there may be two, and mentions the state that a finished repair has left.
+    fn space_advice(&self, is_fenced: bool) -> String {
+        let free_mib = |dir: &PathBuf| self.vfs.free_bytes(dir).ok().map(|free| free >> 20);
+        let volumes = match self.has_wal_dir.then(|| self.dirs.each_ref().map(free_mib)) {
+            Some([Some(wal), Some(data)]) => {
+                format!(" Its --data-dir has {data} MiB free, and its --wal-dir {wal} MiB.")
+            }
+            _ => String::new(),
+        };
+        let quarantined = self.vfs.list(&self.dirs[1].join(evidence::DIRECTORY)).unwrap_or_default();
+        volumes + if quarantined.is_empty() || is_fenced { "" } else { QUARANTINE }
     }
 
     fn quota_warning(&self, quota: u64, bytes: u64, history: u64) -> Option<Warning> {

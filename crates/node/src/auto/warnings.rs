@@ -91,7 +91,8 @@ impl Warning {
             ),
             (Topic::Restore, _) => Finding::about(Condition::RestoreSpace, name, 0).text,
             (Topic::Disk, None) => format!(
-                "The disk of {name} is nearly full, apart from the member's reserve. Free some space, or enlarge it."
+                "The disk of {name} is nearly full: little space is left above the member's reserve. Free some \
+                 space, or enlarge it."
             ),
             (Topic::PeerCertificate | Topic::ClientCertificate, Some(left)) if self.has_expired() => format!(
                 "A certificate in the {flag} of {name} expired {left} ago, so new connections that need it fail. \

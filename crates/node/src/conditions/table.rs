@@ -50,6 +50,7 @@ const NOTICE: Row = Row {
     is_stale: false,
     is_unreliable: false,
     is_silent: false,
+    lacks_space: false,
 };
 const WARNING: Row = Row { severity: Severity::Warning, ..NOTICE };
 const DEGRADING: Row = Row { degrades: true, ..WARNING };
@@ -85,6 +86,7 @@ const NO_SPACE: Row = Row {
     waivers: &["exclude=NOSPACE", "serializable=true"],
     error: Some("etcdserver: mvcc: database space exceeded: the disk is nearly full"),
     is_unreliable: true,
+    lacks_space: true,
     ..CRITICAL
 };
 const UNFIT_DISK: Option<(&str, &str)> =
@@ -109,6 +111,7 @@ conditions! {
         health: Some("WRITE-AHEAD LOG FAILED"),
         error: Some("etcdserver: unhealthy cluster: the write-ahead log has no space"),
         supervisor: Some("The disk is full; free some space"),
+        lacks_space: true,
         ..OUT_OF_SERVICE
     },
     LogFailed = "log_failed" => Row {
@@ -237,6 +240,23 @@ conditions! {
         rationale: "Requests wait for the election.",
         ..LEADERLESS
     },
+    SnapshotSpace = "snapshot_space" => Row {
+        message: "It needs a snapshot, which does not fit on its disk beside the old store. Clients should use other \
+            members.",
+        remedy: "Enlarge the volume, or remove other files from it.",
+        rationale: "The old store is kept until the new one is complete. The status gives the bytes needed.",
+        readyz: UNFIT_DISK,
+        is_silent: true,
+        ..NO_SPACE
+    },
+    DiskBehind = "disk_behind" => Row {
+        message: "Its disk is full, so it has stopped following the leader. Clients should use other members.",
+        remedy: "Enlarge the volume, or remove other files from it.",
+        rationale: "Deleting keys does not help, because it would have to store the earlier writes first.",
+        readyz: UNFIT_DISK,
+        is_silent: true,
+        ..NO_SPACE
+    },
     Stale = "stale" => Row {
         message: "NAME cannot confirm that it has applied every committed write.",
         remedy: "If that lasts, check its load, its disk and its connection to the leader.",
@@ -251,22 +271,6 @@ conditions! {
         is_stale: true,
         is_unreliable: true,
         ..DEGRADING
-    },
-    SnapshotSpace = "snapshot_space" => Row {
-        message: "It needs a snapshot, which does not fit on its disk beside the old store.",
-        remedy: "Enlarge the volume, or remove other files from it.",
-        rationale: "The old store is kept until the new one is complete. The status gives the bytes needed.",
-        readyz: UNFIT_DISK,
-        is_silent: true,
-        ..NO_SPACE
-    },
-    DiskBehind = "disk_behind" => Row {
-        message: "Its disk is full, so it has stopped following the leader.",
-        remedy: "Enlarge the volume, or remove other files from it.",
-        rationale: "Deleting keys does not help, because it would have to store the earlier writes first.",
-        readyz: UNFIT_DISK,
-        is_silent: true,
-        ..NO_SPACE
     },
     DiskFullAlone = "disk_full_alone" => Row {
         message: "Its disk is nearly full, so it will fall behind if writes continue.",

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cetera_node::conditions::Finding;
+use cetera_node::conditions::{Condition, Finding};
 use cetera_storage::vfs::MemoryVfs;
 
 use super::*;
@@ -65,6 +65,14 @@ fn a_small_volume_is_nearly_full_only_if_the_store_is_large_for_it() {
 }
 
 #[test]
+fn the_advice_gives_the_space_of_both_directories_only_with_a_wal_dir() {
+    let (_, mut forecaster) = forecaster(5 << 20);
+    assert_eq!(forecaster.space_advice(false), "");
+    forecaster.has_wal_dir = true;
+    assert_eq!(forecaster.space_advice(false), " Its --data-dir has 5 MiB free, and its --wal-dir 5 MiB.");
+}
+
+#[test]
 fn compaction_is_not_advised_for_a_store_without_history() {
     let (_, mut forecaster) = forecaster(KB);
     for second in 0..=60 {
@@ -80,7 +88,7 @@ fn compaction_is_not_advised_for_a_store_without_history() {
 #[test]
 fn only_a_finding_about_space_names_the_quarantine() {
     let (forecast, mut report) = (Forecast::default(), Report::default());
-    forecast.lock().has_quarantine = true;
+    forecast.lock().space_advice = QUARANTINE.to_owned();
     report.findings.extend([Condition::DiskFullAlone, Condition::QuotaFull].map(Finding::own));
     forecast.add_to(&mut report);
     assert!(report.findings.iter().map(|it| it.text.contains(evidence::DIRECTORY)).eq([true, false]));
