@@ -30,7 +30,8 @@ pub(super) const COMMAND: Command = Command {
     children: &[
         Command {
             long: "Sets limits on a prefix or a client. Values that are not given stay as they are, and \"none\" clears one.
-A client's limits apply on each member separately. Setting --bytes ends rollback to older releases.",
+A client's limits apply on each member separately.
+Any limit ends rollback to releases before 0.2.0, and --bytes also ends rollback to 0.2.0.",
             example: "  cetera limit set --prefix /tenant-a/ --bytes 1GiB --keys 100000
   cetera limit set --client batch --writes-per-second 200 --watches 1000",
             flags: &[

@@ -408,6 +408,9 @@ impl Applicant {
                     peers.push(report);
                     continue;
                 }
+                Err(Silence::Unreachable) if *member == self.plan.own => {
+                    "is unreachable even from itself, so check its peer URL and certificates"
+                }
                 Err(Silence::Unreachable) => "is unreachable",
                 Err(Silence::Unsupported) => "runs etcd or an older release",
                 Err(Silence::Misdirected) => "responds with another peer URL than --initial-cluster lists",

@@ -185,8 +185,8 @@ impl Application<'_> {
         if !self.config.flags.bool("backup-auto-restore") && !is_requested {
             return Err(
                 "Every member in --initial-cluster is empty, but the backup has data, so it will not create an \
-                 empty cluster. To restore the backup, restart the members with --backup-auto-restore. To start \
-                 from other data or none, change --backup-url."
+                 empty cluster. To restore the backup, restart the members with --backup-auto-restore. To restore an \
+                 earlier state or a snapshot, follow the recovery guide. To start empty, change --backup-url."
                     .to_owned(),
             );
         }
