@@ -153,8 +153,8 @@ fn upstream() -> Result {
     upstream::command(&["--ci", "--server", &server()].map(str::to_owned))
 }
 
-/// Runs two short chaos tests, of two rounds each, with every kind of fault. They need network namespaces, so users
-/// other than root get a user namespace first.
+/// Runs short chaos tests with every kind of fault. They need network namespaces, so users other than root get a user
+/// namespace first.
 fn chaos() -> Result {
     let wrapper: &[&str] = if shell::is_root()? { &[] } else { &["unshare", "--user", "--map-root-user"] };
     let run = |args: &[&str]| {

@@ -15,8 +15,7 @@ use cetera_sim::{Plan, run};
 const SEEDS_MAX: u64 = 600;
 
 struct Found {
-    seed: u64,
-    members: usize,
+    plan: Plan,
     runs: u64,
     checker: String,
     text: String,
@@ -103,8 +102,28 @@ fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
     plans.map(|plan| Plan { users: plan.users || bug.needs_users(), ..plan }).collect()
 }
 
-fn search(bug: Bug, known: Option<(u64, usize)>, limit: u64) -> Option<Found> {
-    let known = known.and_then(|(seed, members)| plans(bug, seed).into_iter().find(|plan| plan.members == members));
+/// Returns the simulator's options that, with `--plain`, select one of these [`plans`].
+fn options(plan: &Plan) -> String {
+    let modes = [
+        (plan.auto, "--auto"),
+        (plan.networks, "--networks"),
+        (plan.volumes, "--volumes"),
+        (plan.runbook, "--runbooks"),
+    ];
+    let mode = modes.iter().find(|(is_set, _)| *is_set);
+    let mode = mode.map_or_else(|| format!("--members {}", plan.members), |(_, flag)| (*flag).to_owned());
+    let features = [
+        // Runbooks always have users.
+        (plan.users && !plan.runbook, " --users"),
+        (plan.backup, " --backup"),
+        (plan.limits, " --limits"),
+        (plan.compression, " --compression"),
+    ];
+    let features: String = features.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag).collect();
+    format!("--seed {} {mode}{features}", plan.seed)
+}
+
+fn search(bug: Bug, known: Option<Plan>, limit: u64) -> Option<Found> {
     let fresh = (0..limit).flat_map(|seed| plans(bug, seed));
     for (runs, plan) in (1..).zip(known.into_iter().chain(fresh)) {
         let Some(what) = run(&Plan { bug: Some(bug), ..plan.clone() }).violations.into_iter().next() else {
@@ -115,16 +134,17 @@ fn search(bug: Bug, known: Option<(u64, usize)>, limit: u64) -> Option<Found> {
             continue;
         }
         let (checker, text) = split_violation(&what);
-        return Some(Found { seed: plan.seed, members: plan.members, runs, checker, text });
+        return Some(Found { plan, runs, checker, text });
     }
     None
 }
 
-/// Returns the seed and cluster size that `page` lists for `bug`.
-fn known(bug: Bug, page: &str) -> Option<(u64, usize)> {
+/// Returns the run that `page` lists for `bug`.
+fn known(bug: Bug, page: &str) -> Option<Plan> {
     let name = format!("| `{}` |", bug.name());
-    let row: Vec<&str> = page.lines().find(|line| line.starts_with(&name))?.split(" | ").collect();
-    Some((row.get(3)?.parse().ok()?, row.get(2)?.parse().ok()?))
+    let listed = page.lines().find(|line| line.starts_with(&name))?.split(" | ").nth(2)?.trim_matches('`');
+    let seed = listed.split(' ').nth(1)?.parse().ok()?;
+    plans(bug, seed).into_iter().find(|plan| options(plan) == listed)
 }
 
 /// Splits the first line of a violation into the name of the check and its message.
@@ -137,45 +157,26 @@ fn split_violation(what: &str) -> (String, String) {
     }
 }
 
-fn row(bug: Bug, found: Option<&Found>, limit: u64) -> String {
-    let what = bug.what();
+fn row(bug: Bug, found: Option<&Found>) -> String {
+    let (name, what) = (bug.name(), bug.what());
     match found {
-        Some(Found { seed, members, runs, checker, .. }) => {
-            format!("| `{}` | {what} | {members} | {seed} | {runs} | {checker} | {limit} |", bug.name())
-        }
-        None => format!("| `{}` | {what} | | **not found** | | | {limit} |", bug.name()),
+        Some(Found { plan, checker, .. }) => format!("| `{name}` | {what} | `{}` | {checker} |", options(plan)),
+        None => format!("| `{name}` | {what} | **Not found** | |"),
     }
 }
 
 const HEAD: &str = "\
 # Injected bugs
 
-The `plants` build feature compiles in deliberate bugs to check that the simulator finds them. `crates/bugs` defines
-the bugs, and each injection site calls `is_injected`. `cargo xtask plants` generates this page.
+The simulator must find each of these [deliberate bugs](simulator.md#injected-bugs) with a seed that passes without the
+bug. `cargo xtask plants` searches the first 600 seeds and generates this page. `./scripts/test --all` repeats the
+search, starting with the seed listed here.
 
-The search tries seeds from 0, each with the cluster sizes that suit the bug. A seed counts only if it passes without
-the bug, and the command fails if a bug is not found within the seed limit. *Runs* is the number of runs up to and
-including the one that found the bug. `./scripts/test --all` repeats the search, starting with the seed listed here.
-To reproduce a row, pass `--plain`, `--plant`, `--seed` and `--members` to the [simulator](simulator.md). Add `--users`,
-`--limits` or `--compression` for a bug in those features. Replace `--members` with `--runbooks` for a bug in disaster
-recovery or in compression alone, with `--auto` for a bug in automatic membership, with `--networks` for a bug in leader
-placement, or with `--volumes` for a disk space bug.
+To reproduce a row, run the simulator with `--plain --plant BUG` and the row's options. The last column names the first
+[check](simulator.md#checks) that fails.
 
-*Found by* names the first check that failed:
-
-- `members` compares the logs, states, votes and leaders of all members.
-- `linearizable`, `watch`, `lease` and `rights` (permissions) check what the clients observed.
-- `liveness` checks that the cluster settles after the faults stop.
-- `progress` checks writes, leadership and leases while disks are slow.
-- `runbook` checks the expected outcome of an operator action.
-- `auto` checks the IDs and the data of members that manage themselves.
-- `space` checks the admission of writes and the recovery when volumes fill up.
-- `network` checks the placement of the leader.
-- `limits` and `compression` check the usage of prefixes and the feature level.
-- `panic` is an assertion in the member itself.
-
-| bug | description | members | seed | runs | found by | seed limit |
-| --- | --- | --- | --- | --- | --- | --- |
+| Bug | Description | Options | Found by |
+| --- | --- | --- | --- |
 ";
 
 #[allow(clippy::print_stdout)]
@@ -211,19 +212,16 @@ fn main() -> ExitCode {
         let found = search(bug, known(bug, &page), limit);
         let took = started.elapsed().as_secs_f64();
         match &found {
-            Some(Found { seed, members, runs, checker, text }) => {
+            Some(Found { plan, runs, checker, text }) => {
                 let text: String = text.chars().take(140).collect();
-                println!(
-                    "{:32} seed {seed:3} members {members} runs {runs:3} {took:6.1} s  {checker}: {text}",
-                    bug.name()
-                );
+                println!("{:32} {:32} runs {runs:3} {took:6.1} s  {checker}: {text}", bug.name(), options(plan));
             }
             None => {
                 missed += 1;
                 println!("{:32} NOT FOUND in {limit} seeds, {took:.1} s", bug.name());
             }
         }
-        let _ = writeln!(table, "{}", row(bug, found.as_ref(), limit));
+        let _ = writeln!(table, "{}", row(bug, found.as_ref()));
     }
     if let Some(path) = markdown
         && let Err(error) = std::fs::write(&path, table)

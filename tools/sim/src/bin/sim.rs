@@ -70,7 +70,10 @@ impl Args {
         let mut args = std::env::args().skip(1);
         while let Some(flag) = args.next() {
             match flag.as_str() {
-                "--help" => return Err(HELP.to_owned()),
+                "--help" => {
+                    say(HELP);
+                    std::process::exit(0);
+                }
                 "--trace" => this.trace = true,
                 "--twice" => this.twice = true,
                 "--plain" => this.plain = true,
