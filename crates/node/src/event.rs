@@ -231,7 +231,7 @@ pub enum Rejection {
     WeakensQuorum,
     /// E: NoSpace. The tombstones of a delete do not fit, although those of a smaller one may. Nothing was logged.
     NoSpaceToDelete,
-    /// E: Unhealthy. This member has no space to follow the leader, so it would not learn the result.
+    /// E: Unhealthy. This member cannot store the log, so it would not learn the result. Nothing was logged.
     Behind,
 }
 

@@ -141,7 +141,9 @@ impl Node {
             return;
         }
         let behind = self.group.committed().saturating_sub(self.state.applied_index());
-        let rejection = if self.mode != Mode::Running {
+        let rejection = if self.mode == Mode::Failed {
+            Some(Rejection::Behind)
+        } else if self.mode != Mode::Running {
             Some(Rejection::Stopped)
         } else if self.health.is_fenced() {
             Some(Rejection::Corrupt)

@@ -28,7 +28,7 @@ fn a_leader_whose_log_failed_steps_down() {
     cluster.settle();
     assert!(matches!(cluster.reply(next, acknowledged), Some(Reply::Applied(Ok(_)))));
     let (write, read, renewal) = (cluster.put(leader, "c", "3"), cluster.read(leader), cluster.renew(leader, 9));
-    assert!(matches!(cluster.reply(leader, write), Some(Reply::Rejected(Rejection::Stopped))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Rejected(Rejection::Behind))));
     assert!(matches!(cluster.reply(leader, read), Some(Reply::Rejected(Rejection::NoLeader))));
     assert!(matches!(cluster.reply(leader, renewal), Some(Reply::Rejected(Rejection::NoLeader))));
     // Started anew it is a member like any other.

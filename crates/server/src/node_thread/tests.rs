@@ -272,7 +272,7 @@ fn after_a_failed_sync_nothing_is_acknowledged_and_reads_continue() {
     // The disk has recovered, but the log stays failed.
     for n in 25..30 {
         let call = member.put(n, 100);
-        assert_eq!(member.status(call), rejected(Error::Stopped));
+        assert_eq!(member.status(call), rejected(Error::Unhealthy));
     }
     assert_eq!(member.keys(), acknowledged.iter().map(|n| key(*n)).collect::<Vec<_>>());
     assert!(member.handle.published().log_failed);
@@ -347,7 +347,8 @@ fn a_failed_segment_creation_ends_the_log_without_a_gap() {
                 }
                 status if status == rejected(Error::Timeout) => unknown.push(n),
                 status => {
-                    assert_eq!(status, rejected(Error::Stopped));
+                    // A write may have been waiting for its turn when the log failed.
+                    assert!([Error::Unhealthy, Error::Stopped].map(rejected).contains(&status), "{status:?}");
                     stopped = true;
                 }
             }
@@ -357,7 +358,7 @@ fn a_failed_segment_creation_ends_the_log_without_a_gap() {
     // The disk has recovered, but the log stays failed until a restart.
     disk.clear_faults();
     let call = member.put(9_999, 10);
-    assert_eq!(member.status(call), rejected(Error::Stopped));
+    assert_eq!(member.status(call), rejected(Error::Unhealthy));
     for seed in 0..5 {
         let mut again = TestMember::start(&disk.crash(seed), sizes, 2).expect("there is no hole");
         check_keys(&again.keys(), &acknowledged, &unknown);

@@ -54,7 +54,7 @@ fn is_rescue<N: NodeAccess>(cx: &Context<N>, user: &str) -> bool {
         && auth.check(Identity { user, revision: auth.revision() }, Requirement::Root).is_ok()
 }
 
-/// Logs a wrong password, and returns the error. Unless the state was confirmed, the client should try another member.
+/// Logs a wrong password, and returns the error. Unless the state was confirmed, another member may accept it.
 pub(super) fn reject<N: NodeAccess>(cx: &Context<N>, user: &str, status: Status) -> Status {
     log_rejected_login(cx, user, &status.message);
     if is_rescue(cx, user) {

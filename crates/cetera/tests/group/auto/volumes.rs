@@ -6,14 +6,16 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cetera_testbed::Member;
 use cetera_testbed::cluster::settle;
 use cetera_testbed::shell::succeed;
+use cetera_testbed::wait::eventually;
+use cetera_testbed::{Cluster, Member};
 
 use super::changes::with_auth;
 use super::{Site, await_page};
 use crate::ctl::{Ctl as _, ctl};
 use crate::group::listing;
+use crate::programs::CETERA;
 
 impl Site {
     /// Kills a member, and returns a copy of its data directory.
@@ -111,6 +113,22 @@ fn root_saves_the_last_copy_with_its_password_after_every_directory_is_deleted()
             assert!(fs::read(&file).expect("a snapshot").windows(4).any(|bytes| bytes == b"kept"));
             fs::remove_file(&file).expect("the snapshot exists");
         }
+    }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn writes_fail_over_from_a_member_that_has_lost_its_directory() {
+    let cluster = Cluster::start(CETERA, 3, &[]);
+    let leader = cluster.settle();
+    let lost = &cluster[(leader + 1) % 3];
+    eventually("the deletion", || fs::remove_dir_all(lost.data_dir()));
+    await_page(lost, "/readyz", "DATA DIRECTORY LOST");
+    let refusal = lost.ctl(&["put", "key", "lost"]).expect_err("the member cannot store the write");
+    assert!(refusal.contains("unhealthy cluster"), "{refusal}");
+    let endpoints = format!("{},{}", lost.address(), cluster[leader].address());
+    for _ in 0..10 {
+        ctl(&endpoints, &["put", "key", "kept"]).expect("the other endpoint accepts the write");
     }
 }
 
