@@ -49,6 +49,8 @@ struct Estimates {
 }
 
 type Sizes = BTreeMap<Vec<u8>, u64>;
+/// The free bytes for the write-ahead log and for the store.
+type Spaces = [Option<i64>; 2];
 
 impl Forecast {
     pub(crate) fn add_to(&self, report: &mut Report) {
@@ -173,7 +175,8 @@ impl Forecaster {
         let history_percent = (100 * history / bytes.max(1)) as u32;
         let quota = self.quota_bytes.filter(|_| published.alarms.is_empty());
         let quota = quota.and_then(|quota| self.quota_warning(quota, bytes, history));
-        let disk = self.disk_warning(now, published.retained_log_bytes, 2 * history > bytes);
+        let spaces = self.free_bytes();
+        let disk = self.disk_warning(now, spaces, published.retained_log_bytes, 2 * history > bytes);
         // Until it is reclaimed, the store's garbage looks like other files.
         let disk = disk.filter(|it| it.is_store || it.seconds_left.is_none() || !published.facts.is_reclaiming);
         let warnings = quota.into_iter().chain(disk);
@@ -181,7 +184,7 @@ impl Forecaster {
         let warnings = warnings.chain(self.restore_warning(bytes, saved, is_automatic));
         let warnings: Vec<_> = warnings.map(|warning| Warning { history_percent, ..warning }).collect();
         let is_filling = !published.alarms.is_empty() || warnings.iter().any(Warning::is_of_keys);
-        let space_advice = self.space_advice(published.fenced);
+        let space_advice = self.space_advice(spaces, published.fenced);
         forecast.lock().space_advice = space_advice;
         forecast.lock().warnings = warnings;
         forecast.lock().compacts_when_full = self.history_horizon.is_zero() && !published.is_learner;
@@ -194,12 +197,15 @@ impl Forecaster {
         }
     }
 
+    fn free_bytes(&self) -> Spaces {
+        self.dirs.each_ref().map(|dir| i64::try_from(self.vfs.free_bytes(dir).ok()?).ok())
+    }
+
     /// Gives the free space of each volume if there may be two, and mentions the state that a finished repair has left.
-    fn space_advice(&self, is_fenced: bool) -> String {
-        let free_mib = |dir: &PathBuf| self.vfs.free_bytes(dir).ok().map(|free| free >> 20);
-        let volumes = match self.has_wal_dir.then(|| self.dirs.each_ref().map(free_mib)) {
-            Some([Some(wal), Some(data)]) => {
-                format!(" Its --data-dir has {data} MiB free, and its --wal-dir {wal} MiB.")
+    fn space_advice(&self, spaces: Spaces, is_fenced: bool) -> String {
+        let volumes = match spaces {
+            [Some(wal), Some(data)] if self.has_wal_dir => {
+                format!(" Its --data-dir has {} MiB free, and its --wal-dir {} MiB.", data >> 20, wal >> 20)
             }
             _ => String::new(),
         };
@@ -242,13 +248,12 @@ impl Forecaster {
 
     /// Samples the disks. Files are allocated in large steps, so close to the reserve, the warning does not depend on
     /// steady growth. The `retained` log counts as free space.
-    fn disk_warning(&mut self, now: Duration, retained: u64, is_history: bool) -> Option<Warning> {
+    fn disk_warning(&mut self, now: Duration, spaces: Spaces, retained: u64, is_history: bool) -> Option<Warning> {
         let (reserve, is_growing) = (self.reserve_bytes as i64, self.store.growth(RECENT) > 0);
         // The space of a released log returns gradually, so the release would look like growth.
         if std::mem::replace(&mut self.retained, retained) > retained + 4 * self.reserve_bytes {
             self.disks = Default::default();
         }
-        let spaces = self.dirs.each_ref().map(|dir| i64::try_from(self.vfs.free_bytes(dir).ok()?).ok());
         let allocated = self.allocation.latest().filter(|_| !is_growing).unwrap_or_else(|| self.count_allocated());
         self.allocation.record(now, allocated);
         let stored_growth = |period| (self.store.growth(period) as f64 / self.ratio) as i64;
@@ -257,24 +262,31 @@ impl Forecaster {
             |period| self.allocation.growth(period).max(self.allocation.growth(period + RECENT)).clamp(0, reserve);
         // A log that grew without the store is cycling through its files, and will not go on growing.
         let is_lasting = |it: &Outlook| 2 * ahead(it.period) < it.growth || 8 * stored_growth(it.period) >= it.growth;
-        let disks = spaces.into_iter().zip(&mut self.disks).filter_map(|(free, trend)| {
-            let free = free?;
+        // A volume that holds only the log needs no reserve. One that also holds the store is covered by its entry.
+        let is_store_full = spaces[1].is_some_and(|free| free < reserve);
+        let has_log_volume = self.has_wal_dir && !is_store_full;
+        let volumes = spaces.into_iter().zip(&mut self.disks).zip([has_log_volume, false]);
+        let disks = volumes.filter_map(|((free, trend), is_wal_dir)| {
+            let (free, floor) = (free?, if is_wal_dir { 0 } else { reserve });
             let holds_log = spaces[0].is_some_and(|of_log| (of_log - free).abs() <= reserve);
             // The trend is that of the used space, which has an unknown offset.
             trend.record(now, -free.saturating_add_unsigned(if holds_log { retained } else { 0 }));
-            let is_tight = |bytes| u64::try_from(free - reserve).is_ok_and(|it| self.budget.is_nearly_full(it, bytes));
-            let is_nearly_full = is_tight(self.store.latest().map_or(0, i64::unsigned_abs));
-            let average =
-                (is_growing && is_tight(u64::MAX)).then(|| trend.average(-reserve)).flatten().filter(is_lasting);
-            let outlook = trend.forecast(-reserve, false).into_iter().chain(average).min_by_key(|it| it.time_left);
-            (outlook.is_some() || is_nearly_full).then_some(outlook)
+            let is_tight = |bytes| u64::try_from(free - floor).is_ok_and(|it| self.budget.is_nearly_full(it, bytes));
+            let is_nearly_full = is_tight(self.store.latest().filter(|_| !is_wal_dir).map_or(0, i64::unsigned_abs));
+            let may_fill = is_growing && !is_wal_dir && is_tight(u64::MAX);
+            let average = may_fill.then(|| trend.average(-floor)).flatten().filter(is_lasting);
+            let outlook = trend.forecast(-floor, false).into_iter().chain(average).min_by_key(|it| it.time_left);
+            (outlook.is_some() || is_nearly_full).then_some((outlook, is_wal_dir))
         });
-        let outlook = disks.min_by_key(|outlook| outlook.as_ref().map_or(Duration::MAX, |it| it.time_left))?;
+        let (outlook, is_wal_dir) = disks.min_by_key(|(outlook, is_wal_dir)| {
+            (outlook.as_ref().map_or(Duration::MAX, |it| it.time_left), *is_wal_dir)
+        })?;
         Some(Warning {
             topic: Topic::Disk.into(),
+            flag: if is_wal_dir { "--wal-dir" } else { "" }.to_owned(),
             seconds_left: outlook.as_ref().map(|it| it.time_left.as_secs() as i64),
             // The write-ahead log has a second copy of recent writes, and files are allocated ahead of them.
-            is_store: outlook.is_some_and(|it| {
+            is_store: outlook.filter(|_| !is_wal_dir).is_some_and(|it| {
                 4 * stored_growth(it.period) + if is_growing { 2 * ahead(it.period) } else { 0 } >= it.growth
             }),
             is_history,

@@ -21,7 +21,7 @@ pub struct Warning {
     /// The estimated time until the outage. It is negative for a certificate that has expired.
     #[prost(sint64, optional, tag = "2")]
     pub seconds_left: Option<i64>,
-    /// The flag that names the certificate's file.
+    /// The flag that names the certificate's file, or `--wal-dir` for the disk of that directory.
     #[prost(string, tag = "3")]
     pub flag: String,
     /// The part of the quota that is used, and the part of the store that is history.
@@ -79,6 +79,10 @@ impl Warning {
             (Topic::Quota, None) => format!(
                 "{name} has used {used_percent}% of its quota, and writes stop when it is full. {reduce}. Otherwise, \
                  raise --quota-backend-bytes."
+            ),
+            (Topic::Disk, left) if !flag.is_empty() => format!(
+                "The disk for the {flag} of {name} {}. Remove other files from it, or enlarge it.",
+                left.map_or("is nearly full".to_owned(), |left| format!("will be full in {left} at the recent rate"))
             ),
             (Topic::Disk, Some(left)) if self.is_store => {
                 format!(

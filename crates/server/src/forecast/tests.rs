@@ -48,7 +48,7 @@ fn the_keys_are_not_blamed_for_a_small_share_of_the_growth() {
             }
             let now = Duration::from_secs(second);
             forecaster.store.record(now, written_per_second * second as i64);
-            warning = forecaster.disk_warning(now, 0, false);
+            warning = forecaster.disk_warning(now, forecaster.free_bytes(), 0, false);
         }
         let verdict = warning.filter(|it| it.seconds_left.is_some()).map(|it| it.is_store);
         assert_eq!(verdict, is_store, "{written_per_second} bytes per second at {ratio}:1, and {new_file}");
@@ -60,16 +60,34 @@ fn a_small_volume_is_nearly_full_only_if_the_store_is_large_for_it() {
     for (free, store, warns) in [(168, 0, false), (168, 30, true), (110, 0, true), (190, 500, false)] {
         let (_, mut forecaster) = forecaster(free * KB);
         forecaster.store.record(Duration::ZERO, store * KB as i64);
-        assert_eq!(forecaster.disk_warning(Duration::ZERO, 0, false).is_some(), warns, "{free} free, {store} stored");
+        let warning = forecaster.disk_warning(Duration::ZERO, forecaster.free_bytes(), 0, false);
+        assert_eq!(warning.is_some(), warns, "{free} free, {store} stored");
+    }
+}
+
+#[test]
+fn a_separate_log_volume_gets_its_own_warning_and_needs_no_reserve() {
+    for (wal, data, flag) in [
+        (1, 900, Some("--wal-dir")),
+        (60, 900, None),
+        (110, 900, None),
+        (110, 110, Some("")),
+        // `disk_full` covers this.
+        (1, 1, None),
+    ] {
+        let (_, mut forecaster) = forecaster(0);
+        forecaster.has_wal_dir = true;
+        let warning = forecaster.disk_warning(Duration::ZERO, [wal, data].map(|free| Some(free * KB as i64)), 0, false);
+        assert_eq!(warning.as_ref().map(|it| it.flag.as_str()), flag, "{wal} and {data} free");
     }
 }
 
 #[test]
 fn the_advice_gives_the_space_of_both_directories_only_with_a_wal_dir() {
-    let (_, mut forecaster) = forecaster(5 << 20);
-    assert_eq!(forecaster.space_advice(false), "");
+    let ((_, mut forecaster), spaces) = (forecaster(0), [Some(2 << 20), Some(5 << 20)]);
+    assert_eq!(forecaster.space_advice(spaces, false), "");
     forecaster.has_wal_dir = true;
-    assert_eq!(forecaster.space_advice(false), " Its --data-dir has 5 MiB free, and its --wal-dir 5 MiB.");
+    assert_eq!(forecaster.space_advice(spaces, false), " Its --data-dir has 5 MiB free, and its --wal-dir 2 MiB.");
 }
 
 #[test]
