@@ -295,6 +295,10 @@ impl<N: NodeAccess> RpcServices<N> {
                         }
                         self.release(*held)
                     }
+                    // Clients retry a write elsewhere only after this error.
+                    Reply::Rejected(Rejection::NoLeader) if self.cx.published.log_failed => {
+                        self.cx.finish(call, Error::Unhealthy)
+                    }
                     reply => self.cx.finish(call, self.cx.reply_to_status(reply)),
                 };
             }

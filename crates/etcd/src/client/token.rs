@@ -141,7 +141,8 @@ impl Client {
             let response = timeout(wait, logins.join_next()).await;
             let more_attempts = attempts_left > 0 || !logins.is_empty();
             match response {
-                Ok(Some(Ok(Err(status)))) if is_unavailable(&status) && more_attempts => {}
+                // Without a delay, all attempts could fail before a second endpoint is connected.
+                Ok(Some(Ok(Err(status)))) if is_unavailable(&status) && more_attempts => sleep(RETRY_DELAY).await,
                 Ok(Some(Ok(response))) => return response,
                 Ok(_) => return Err(Status::broken(CANCELED)),
                 Err(_elapsed) if attempts_left > 0 => {}

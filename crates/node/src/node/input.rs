@@ -125,7 +125,8 @@ impl Node {
         }
         self.mode = mode;
         self.proposals.reject_proposed(Rejection::Timeout, &mut effects.replies);
-        self.proposals.reject_held(Rejection::Stopped, &mut effects.replies);
+        let unsent = if mode == Mode::Failed { Rejection::Behind } else { Rejection::Stopped };
+        self.proposals.reject_held(unsent, &mut effects.replies);
         self.transfers.reject(Rejection::Stopped, &mut effects.replies);
         if self.is_cut_off() {
             self.demote_lessor(effects);

@@ -347,8 +347,7 @@ fn a_failed_segment_creation_ends_the_log_without_a_gap() {
                 }
                 status if status == rejected(Error::Timeout) => unknown.push(n),
                 status => {
-                    // A write may have been waiting for its turn when the log failed.
-                    assert!([Error::Unhealthy, Error::Stopped].map(rejected).contains(&status), "{status:?}");
+                    assert_eq!(status, rejected(Error::Unhealthy));
                     stopped = true;
                 }
             }
