@@ -5,7 +5,7 @@ pub(crate) mod passwords;
 mod secret;
 mod signed;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -72,6 +72,7 @@ pub struct Logins {
     signed: VerifiedCache,
     secret: Secret,
     counter: AtomicU64,
+    has_quorum_elsewhere: AtomicBool,
 }
 
 const BCRYPT_COST_MIN: u32 = 4;
@@ -100,7 +101,18 @@ impl Logins {
             signed: VerifiedCache::new(SIGNED_MAX),
             secret,
             counter: AtomicU64::new(0),
+            has_quorum_elsewhere: AtomicBool::new(false),
         }
+    }
+
+    /// Tells a member that has lost its data directory whether the others have a quorum. If they do, only they log in
+    /// users, because they may have changed a password.
+    pub fn set_quorum_elsewhere(&self, exists: bool) {
+        self.has_quorum_elsewhere.store(exists, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_quorum_elsewhere(&self) -> bool {
+        self.has_quorum_elsewhere.load(Ordering::Relaxed)
     }
 
     /// Applies the token effects of log entries, in order. `now_ms` must be monotonic.

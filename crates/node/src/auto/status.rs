@@ -138,6 +138,15 @@ impl Status {
         });
         own.member(own.member_id).is_some() && present.len() <= absent.len() && reports.iter().all(|it| it.leader == 0)
     }
+
+    /// Returns whether other members with the history of `own` have a leader. Members that run etcd do not report one,
+    /// so they only have to be part of a majority.
+    pub fn has_quorum_elsewhere(own: &Report, survey: &Survey) -> bool {
+        let mut peers = survey.reports().map(|(_, report)| report).filter(|it| it.member_id != own.member_id);
+        let runs_etcd = |member: &Listed| survey.of(&member.peer_urls) == Err(Silence::Unsupported);
+        peers.any(|peer| peer.leader != 0 && peer.shares_history(own))
+            || own.members.iter().any(runs_etcd) && !Status::is_majority_lost(own, survey)
+    }
 }
 
 /// Returns the report with the newest member list. Without a leader, the list of `own` may be outdated or empty.

@@ -28,6 +28,8 @@ const WITHHELD_ROUNDS: u64 = 3;
 const FORCE_ROUNDS: u32 = 3;
 /// How many checks in a row must find a running voter disconnected before this member is unready.
 const CUT_OFF_ROUNDS: u32 = 3;
+/// For this many surveys after it has seen a quorum, a member without its data directory assumes an election.
+const ELECTION_ROUNDS: u32 = 3;
 
 pub(crate) struct Review {
     pub(crate) verdict: Verdict,
@@ -65,8 +67,9 @@ fn spawn(
 
 /// Asks the leader about the members that this one cannot reach.
 fn await_readiness(node: &NodeHandle, overview: &Overview) {
-    let (started, mut since) = (Instant::now(), Instant::now());
+    let (started, mut since, mut quorum) = (Instant::now(), Instant::now(), QuorumElsewhere::default());
     while !overview.is_settled() && !node.has_ended() {
+        quorum.check(node, overview);
         let published = node.published();
         let leader = published.members.iter().find(|member| member.id == published.leader);
         match leader.filter(|_| !published.is_learner).map(|leader| &leader.peer_urls) {
@@ -85,9 +88,31 @@ fn await_readiness(node: &NodeHandle, overview: &Overview) {
     }
     let mut rounds = 0;
     while !node.has_ended() {
+        quorum.check(node, overview);
         rounds = if lacks_running_voter(node) { rounds + 1 } else { 0 };
         overview.is_cut_off.store(rounds >= CUT_OFF_ROUNDS, Ordering::Relaxed);
         node.wait_for_end(if node.published().is_alone { OUTSIDER_INTERVAL } else { INTERVAL });
+    }
+}
+
+/// Tells the logins of a member that has lost its data directory whether the other members have a quorum.
+#[derive(Default)]
+struct QuorumElsewhere {
+    round: u64,
+    rounds_left: u32,
+}
+
+impl QuorumElsewhere {
+    fn check(&mut self, node: &NodeHandle, overview: &Overview) {
+        let is_lost = node.published().directory_loss.is_some();
+        let Some(own) = is_lost.then(|| overview.report()).flatten() else { return };
+        self.round += 1;
+        let (survey, _) = overview::survey(overview.other_urls(&own), self.round);
+        self.rounds_left = match Status::has_quorum_elsewhere(&own, &survey) {
+            true => ELECTION_ROUNDS,
+            false => self.rounds_left.saturating_sub(1),
+        };
+        node.logins().set_quorum_elsewhere(self.rounds_left > 0);
     }
 }
 

@@ -5,8 +5,8 @@
 //! entry is applied, the login starts over. Rejecting an unknown user takes as long as rejecting a wrong password.
 //!
 //! A member that has lost its data directory can neither confirm a read nor apply an entry, but may hold the last copy
-//! of the data. So that an operator can save a snapshot, it logs in a user with the root role by itself. The password
-//! may have changed since, so no other member accepts that token.
+//! of the data. So that an operator can save a snapshot, it logs in a user with the root role by itself, unless the
+//! other members have a quorum. The password may have changed since, so no other member accepts that token.
 
 use std::sync::Arc;
 
@@ -50,14 +50,17 @@ fn is_rescue<N: NodeAccess>(cx: &Context<N>, user: &str) -> bool {
     let (published, auth) = (&cx.published, &cx.published.auth);
     published.directory_loss.is_some()
         && published.members.len() > 1
+        && !cx.logins.has_quorum_elsewhere()
         && auth.is_enabled()
         && auth.check(Identity { user, revision: auth.revision() }, Requirement::Root).is_ok()
 }
 
-/// Logs a wrong password, and returns the error. Unless the state was confirmed, another member may accept it.
+/// Logs a failed comparison, and returns the error. Unless the state was confirmed, another member may accept the
+/// password.
 pub(super) fn reject<N: NodeAccess>(cx: &Context<N>, user: &str, status: Status) -> Status {
     log_rejected_login(cx, user, &status.message);
-    if is_rescue(cx, user) {
+    let is_unconfirmed = cx.published.directory_loss.is_some() && cx.published.members.len() > 1;
+    if is_unconfirmed && status == Error::AuthFailed.into() {
         return other(Code::Unavailable, UNCONFIRMED_REJECTION);
     }
     status

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use cetera_testbed::cluster::settle;
 use cetera_testbed::shell::succeed;
-use cetera_testbed::wait::eventually;
+use cetera_testbed::wait::{eventually, retry, until};
 use cetera_testbed::{Cluster, Member};
 
 use super::changes::with_auth;
@@ -16,6 +16,7 @@ use super::{Site, await_page};
 use crate::ctl::{Ctl as _, ctl};
 use crate::group::listing;
 use crate::programs::CETERA;
+use crate::programs::Implementation::Cetera;
 
 impl Site {
     /// Kills a member, and returns a copy of its data directory.
@@ -110,10 +111,36 @@ fn root_saves_the_last_copy_with_its_password_after_every_directory_is_deleted()
         assert!(!Path::new(&file).exists());
         for member in members {
             member.ok(&["snapshot", "save", &file]);
-            assert!(fs::read(&file).expect("a snapshot").windows(4).any(|bytes| bytes == b"kept"));
+            let mut restored = Cluster::new(CETERA, 1, &[]);
+            restored.set_user("root", "secret");
+            restored[0].restore(&mut Cetera.restore(&file));
+            assert_eq!(restored.start_all()[0].await_ready().value("key"), "kept");
             fs::remove_file(&file).expect("the snapshot exists");
         }
     }
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_member_without_its_directory_logs_in_root_only_while_the_others_lack_a_quorum() {
+    let mut cluster = Cluster::start(CETERA, 3, &[]);
+    let leader = cluster.settle();
+    for command in [&["user", "add", "root:old"][..], &["auth", "enable"]] {
+        cluster[leader].ok(command);
+    }
+    cluster.set_user("root", "old");
+    cluster.settle();
+    let lost = &cluster[(leader + 1) % 3];
+    eventually("the deletion", || fs::remove_dir_all(lost.data_dir()));
+    await_page(lost, "/readyz", "DATA DIRECTORY LOST");
+    let read = |endpoints: &str| ctl(endpoints, &["get", "key", "--consistency=s", "--user=root:old"]);
+    until("the refusal", || read(lost.address()).is_err_and(|error| error.contains("no leader")));
+    for _ in 0..10 {
+        let endpoints = format!("{},{}", lost.address(), cluster[leader].address());
+        ctl(&endpoints, &["put", "key", "kept", "--user=root:old"]).expect("the other endpoint logs the user in");
+    }
+    cluster[leader].kill();
+    retry(&["no leader"], || read(lost.address()));
 }
 
 #[test]
@@ -207,7 +234,7 @@ fn dropped_members_stay_down_until_one_of_them_is_forced() {
     // The operator changes their mind, and runs the command on both hosts.
     [1, 2].into_iter().for_each(|at| site.ask_to_force(at));
     let is_forced = |at: usize| site.hosts[at].log().contains("forcing restart member");
-    cetera_testbed::wait::until("a member to be forced", || is_forced(1) || is_forced(2));
+    until("a member to be forced", || is_forced(1) || is_forced(2));
     let (forced, other) = if is_forced(1) { (1, 2) } else { (2, 1) };
     site.hosts[other].await_log("ignoring the file force-new-cluster");
     site.assert_value(forced, "key", "kept");
