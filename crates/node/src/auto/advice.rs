@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use super::report::{BackupEnd, Phase, Report};
+use super::report::{BackupEnd, Phase, Report, Silence, Survey};
 use crate::conditions::{Condition, Finding};
 
 /// Precedes the advice in an applicant's report.
@@ -14,7 +14,7 @@ pub(super) const PREPARING: &str = "It is preparing to start the cluster, from t
 pub(super) const READY: &str = "It is ready to start the cluster, and is waiting for";
 
 /// Recommends the newest copy. The reports of empty processes contribute what they have found in the backup.
-pub(super) fn recovery_advice(reports: &[&Report]) -> String {
+pub(super) fn recovery_advice(reports: &[&Report], survey: &Survey) -> String {
     let holders: Vec<&Report> = reports.iter().copied().filter(|it| it.phase() == Phase::Member).collect();
     // Terms of different histories are not comparable.
     if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
@@ -58,7 +58,19 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
         holders.iter().any(|it| it.archived_index > member.last_index)
             || backups().any(|backup| backup.compare(member) == Some(Ordering::Greater))
     };
+    let listed = holders.iter().max_by_key(|it| it.rank()).into_iter().flat_map(|it| &it.members);
+    let uncompared = listed.clone().filter(|it| survey.of(&it.peer_urls) == Err(Silence::Unsupported));
+    let uncompared: Vec<String> = uncompared.map(|it| it.label()).collect();
     let recovery = match newest(&holders) {
+        known if !uncompared.is_empty() => {
+            let lost = known.filter(|it| it.is_lost).map(|it| format!("save a snapshot of {}, and then ", it.label()));
+            format!(
+                "{}compare the members as in the recovery guide. The newest data may be on {}, where etcd or an older \
+                 release runs",
+                lost.unwrap_or_default(),
+                uncompared.join(" or ")
+            )
+        }
         Some(member) if is_behind_backup(member) => format!(
             "restore the continuous backup, which is newer than the log of any reachable member: first stop {names} \
              and move the data aside. Then start {names} empty for an automatic restore, or restore manually as in \
@@ -69,7 +81,6 @@ pub(super) fn recovery_advice(reports: &[&Report]) -> String {
     };
     let mut advice =
         format!("Start or reconnect the members that have data. If a majority is lost for good, {recovery}.");
-    let listed = holders.iter().max_by_key(|it| it.rank()).into_iter().flat_map(|it| &it.members);
     for replica in listed.filter(|it| it.is_replica() && reports.iter().all(|report| report.name != it.name)) {
         advice +=
             &format!(" The read replica {} may have newer data, so start or reconnect it first.", replica.label());

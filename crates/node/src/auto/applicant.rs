@@ -288,7 +288,7 @@ impl Applicant {
             self.needs_backup = true;
             let empty = survey.reports().filter(|(_, report)| report.phase() == Phase::Empty);
             let reports: Vec<_> = holders.iter().copied().chain(empty).map(|it| it.1).chain([&self.report]).collect();
-            return Err(format!("{NO_QUORUM} {}", recovery_advice(&reports)));
+            return Err(format!("{NO_QUORUM} {}", recovery_advice(&reports, survey)));
         };
         // The cluster is running, so the backup and its members will change.
         (self.report.backup, self.archived) = (None, Vec::new());

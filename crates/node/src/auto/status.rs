@@ -383,7 +383,7 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     }
     if !holders.clone().all(|report| report.shares_history(newest)) {
         let summary = "The cluster is not available: it has no leader.".to_owned();
-        return (summary, vec![Finding::new(Condition::HistoryConflict, recovery_advice(reports))]);
+        return (summary, vec![Finding::new(Condition::HistoryConflict, recovery_advice(reports, survey))]);
     }
     let voters: Vec<&Listed> = newest.members.iter().filter(|member| !member.is_learner).collect();
     let absence = |voter: &&Listed| {
@@ -407,8 +407,8 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
         it.leader != it.member_id
             && !it.conditions().iter().any(|it| matches!(it, Condition::NoLeader | Condition::Electing))
     };
-    let is_led_by_etcd =
-        holders.clone().all(follows) && voters.iter().any(|it| survey.of(&it.peer_urls) == Err(Silence::Unsupported));
+    let has_etcd = voters.iter().any(|it| survey.of(&it.peer_urls) == Err(Silence::Unsupported));
+    let is_led_by_etcd = has_etcd && holders.clone().all(follows);
     // A member that only refuses puts still votes, and commits deletes.
     let has_fault = |it: &Finding| match it.condition() {
         Some(Condition::DiskFull | Condition::DiskFullAlone) => false,
@@ -425,6 +425,13 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
         it.is_migrating && has(Condition::Stale) && (has(Condition::DiskBehind) || has(Condition::SnapshotSpace))
             || is_led_by_etcd && has(Condition::FencedMigrating)
     };
+    // Such a member hears from no leader.
+    let has_no_log = |it: &Report| {
+        it.conditions()
+            .iter()
+            .any(|it| matches!(it, Condition::DirectoryLost | Condition::LogFull | Condition::LogFailed))
+    };
+    let ask_etcd = || Finding::new(Condition::Migrating, CHECK_ETCD.to_owned());
     let stalls = describe_stalls(holders.clone());
     let summary = if up > total / 2 && up - voters.iter().filter(is_impaired).count() <= total / 2 {
         findings.push(outage("No write can commit until a majority of the voting members works.".to_owned()));
@@ -434,9 +441,11 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
         findings.extend(stalls);
         "The cluster is not available: log entries do not get through between its members.".to_owned()
     } else if up > total / 2 && holders.clone().all(is_left_behind) {
-        let text = "Run `etcdctl endpoint health --cluster` to check the etcd members.".to_owned();
-        findings.push(Finding::new(Condition::Migrating, text));
+        findings.push(ask_etcd());
         "The cluster has a leader, but only its etcd members can tell whether it is available.".to_owned()
+    } else if up > total / 2 && has_etcd && holders.clone().all(has_no_log) {
+        findings.push(ask_etcd());
+        "Only the cluster's etcd members can tell whether it is available.".to_owned()
     } else if up > total / 2 || total == 0 {
         findings.push(outage("If that lasts, check the network between the members, and their disks.".to_owned()));
         "The cluster is not available: it is electing a leader.".to_owned()
@@ -453,7 +462,7 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
             true => {
                 "The other members may be running, so first renew the peer certificates of every member.".to_owned()
             }
-            false => recovery_advice(reports),
+            false => recovery_advice(reports, survey),
         }));
         let quorum = total / 2 + 1;
         format!("The cluster is not available: a quorum needs {quorum} of its {total} voting members, and it has {up}.")
@@ -461,6 +470,7 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     (summary, findings)
 }
 
+const CHECK_ETCD: &str = "Run `etcdctl endpoint health --cluster` to check the etcd members.";
 const ETCD_UNCHECKED: &str = "While etcd leads, the etcd members are only known to be running. Run `etcdctl endpoint \
     health --cluster` before you stop a member.";
 

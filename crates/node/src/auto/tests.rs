@@ -18,6 +18,7 @@ use super::admission::Admission;
 use super::learners::Attendance;
 use super::pending::pending_urls;
 use super::*;
+use crate::conditions::{Condition, Finding};
 use crate::history::{History, HistoryFile, Peers};
 use crate::published::MemberProgress;
 
@@ -424,8 +425,27 @@ fn the_advice_recommends_the_newest_copy() {
         (lost(1, 9), holder(2, 8), "`etcdctl snapshot save` against m1"),
         (lost(1, 9), holder(2, 9), "continue from m2"),
     ] {
-        let advice = advice::recovery_advice(&[&one, &other]);
+        let advice = advice::recovery_advice(&[&one, &other], &Survey::default());
         assert!(advice.contains(text), "{text}: {advice}");
+    }
+}
+
+#[test]
+fn a_member_without_its_directory_does_not_speak_for_etcd_members() {
+    let mut own = Report { is_lost: true, ..report(3, 0) };
+    own.add(Finding::own(Condition::DirectoryLost));
+    own.members[1].is_disconnected = true;
+    for (second, has_quorum, text) in [
+        (Silence::Unsupported, true, "Only the cluster's etcd members can tell"),
+        (Silence::Unreachable, false, "The newest data may be on m1"),
+    ] {
+        let mut survey = Survey::default();
+        survey.insert("http://m1".into(), Err(Silence::Unsupported));
+        survey.insert("http://m2".into(), Err(second));
+        let Status { summary, details, .. } = Status::of(&own, &survey);
+        let status = format!("{summary} {details:?}");
+        assert!(status.contains(text) && !status.contains("newest reachable"), "{status}");
+        assert_eq!(Status::has_quorum_elsewhere(&own, &survey), has_quorum);
     }
 }
 
@@ -435,7 +455,7 @@ fn the_advice_does_not_interrupt_a_restore() {
     for (index, is_covered) in [(8, false), (9, true), (10, true)] {
         let empty = Report { backup: Some(BackupEnd::of(&holder, 3, index, 0)), ..request("m3", "http://m3") };
         for voter in [Report { problem: advice::PREPARING.into(), ..empty.clone() }, Report { origin: 77, ..empty }] {
-            let advice = advice::recovery_advice(&[&holder, &voter]);
+            let advice = advice::recovery_advice(&[&holder, &voter], &Survey::default());
             assert_eq!(advice.contains("Keep m1 running"), is_covered, "{advice}");
             assert_eq!(advice.contains("continue from") || advice.contains("first stop"), !is_covered, "{advice}");
         }
@@ -474,7 +494,7 @@ fn a_restore_counts_as_running_only_if_no_voter_holds_it_up() {
         ("It cannot restore the backup.", "the log of m3"),
     ] {
         let third = Report { problem: problem.into(), ..request("m3", "http://m3") };
-        let advice = advice::recovery_advice(&[&holder, &ready, &third]);
+        let advice = advice::recovery_advice(&[&holder, &ready, &third], &Survey::default());
         assert_eq!(advice.contains("--backup"), problem == advice::NO_QUORUM, "{advice}");
         assert!(advice.contains(text), "{advice}");
     }
