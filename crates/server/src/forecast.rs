@@ -276,11 +276,10 @@ impl Forecaster {
             let may_fill = is_growing && !is_wal_dir && is_tight(u64::MAX);
             let average = may_fill.then(|| trend.average(-floor)).flatten().filter(is_lasting);
             let outlook = trend.forecast(-floor, false).into_iter().chain(average).min_by_key(|it| it.time_left);
-            (outlook.is_some() || is_nearly_full).then_some((outlook, is_wal_dir))
+            (outlook.is_some() || is_nearly_full).then_some((outlook, free, is_wal_dir))
         });
-        let (outlook, is_wal_dir) = disks.min_by_key(|(outlook, is_wal_dir)| {
-            (outlook.as_ref().map_or(Duration::MAX, |it| it.time_left), *is_wal_dir)
-        })?;
+        let (outlook, _, is_wal_dir) = disks
+            .min_by_key(|(outlook, free, _)| (outlook.as_ref().map_or(Duration::MAX, |it| it.time_left), *free))?;
         Some(Warning {
             topic: Topic::Disk.into(),
             flag: if is_wal_dir { "--wal-dir" } else { "" }.to_owned(),

@@ -69,6 +69,7 @@ fn a_small_volume_is_nearly_full_only_if_the_store_is_large_for_it() {
 fn a_separate_log_volume_gets_its_own_warning_and_needs_no_reserve() {
     for (wal, data, flag) in [
         (1, 900, Some("--wal-dir")),
+        (1, 110, Some("--wal-dir")),
         (60, 900, None),
         (110, 900, None),
         (110, 110, Some("")),
