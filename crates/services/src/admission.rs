@@ -120,7 +120,9 @@ pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> R
     }
     // A learner serves only serializable ranges. That is checked once the request has arrived.
     let learners_too = matches!(method.id, MethodId::Range | MethodId::Status | MethodId::Snapshot);
-    if cx.conditions.contains(Condition::Learner) && !learners_too {
+    // Saving the last copy of the data may need a login.
+    let may_rescue = method.id == MethodId::Authenticate && cx.published.directory_loss.is_some();
+    if cx.conditions.contains(Condition::Learner) && !learners_too && !may_rescue {
         return Err(Error::NotSupportedForLearner);
     }
     let of_state = matches!(

@@ -72,7 +72,7 @@ pub struct Logins {
     signed: VerifiedCache,
     secret: Secret,
     counter: AtomicU64,
-    has_quorum_elsewhere: AtomicBool,
+    allows_rescue: AtomicBool,
 }
 
 const BCRYPT_COST_MIN: u32 = 4;
@@ -101,18 +101,18 @@ impl Logins {
             signed: VerifiedCache::new(SIGNED_MAX),
             secret,
             counter: AtomicU64::new(0),
-            has_quorum_elsewhere: AtomicBool::new(false),
+            allows_rescue: AtomicBool::new(false),
         }
     }
 
-    /// Tells a member that has lost its data directory whether the others have a quorum. If they do, only they log in
-    /// users, because they may have changed a password.
-    pub fn set_quorum_elsewhere(&self, exists: bool) {
-        self.has_quorum_elsewhere.store(exists, Ordering::Relaxed);
+    /// Sets whether a member that has lost its data directory may log in root by itself. It must first rule out a quorum
+    /// of the others, which could change the password.
+    pub fn allow_rescue(&self, is_allowed: bool) {
+        self.allows_rescue.store(is_allowed, Ordering::Relaxed);
     }
 
-    pub(crate) fn has_quorum_elsewhere(&self) -> bool {
-        self.has_quorum_elsewhere.load(Ordering::Relaxed)
+    pub(crate) fn allows_rescue(&self) -> bool {
+        self.allows_rescue.load(Ordering::Relaxed)
     }
 
     /// Applies the token effects of log entries, in order. `now_ms` must be monotonic.

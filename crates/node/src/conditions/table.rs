@@ -95,7 +95,8 @@ const UNFIT_DISK: Option<(&str, &str)> =
 conditions! {
     DirectoryLost = "directory_lost" => Row {
         message: "Its data directory was deleted, moved or replaced, so it rejects writes.",
-        remedy: "Unless other members have the data, run `etcdctl snapshot save` against it before you stop it.",
+        remedy: "Unless other members have the data, run `etcdctl snapshot save` against it before you stop it. \
+            If they have a quorum, replace it.",
         rationale: "A restart could lose the last copy of the data.",
         readyz: Some((WRITE_AHEAD_LOG, "DATA DIRECTORY LOST")),
         health: Some("DATA DIRECTORY LOST"),

@@ -28,8 +28,8 @@ const WITHHELD_ROUNDS: u64 = 3;
 const FORCE_ROUNDS: u32 = 3;
 /// How many checks in a row must find a running voter disconnected before this member is unready.
 const CUT_OFF_ROUNDS: u32 = 3;
-/// For this many surveys after it has seen a quorum, a member without its data directory assumes an election.
-const ELECTION_ROUNDS: u32 = 3;
+/// For this long, a member without its data directory assumes that a majority without a leader is electing one.
+const ELECTION_GRACE: Duration = Duration::from_secs(3);
 
 pub(crate) struct Review {
     pub(crate) verdict: Verdict,
@@ -99,7 +99,7 @@ fn await_readiness(node: &NodeHandle, overview: &Overview) {
 #[derive(Default)]
 struct QuorumElsewhere {
     round: u64,
-    rounds_left: u32,
+    leaderless_since: Option<Instant>,
 }
 
 impl QuorumElsewhere {
@@ -108,11 +108,10 @@ impl QuorumElsewhere {
         let Some(own) = is_lost.then(|| overview.report()).flatten() else { return };
         self.round += 1;
         let (survey, _) = overview::survey(overview.other_urls(&own), self.round);
-        self.rounds_left = match Status::has_quorum_elsewhere(&own, &survey) {
-            true => ELECTION_ROUNDS,
-            false => self.rounds_left.saturating_sub(1),
-        };
-        node.logins().set_quorum_elsewhere(self.rounds_left > 0);
+        let has_quorum = Status::has_quorum_elsewhere(&own, &survey);
+        self.leaderless_since = (!has_quorum).then(|| self.leaderless_since.unwrap_or_else(Instant::now));
+        let is_lasting = |since: Instant| since.elapsed() >= ELECTION_GRACE || Status::is_majority_lost(&own, &survey);
+        node.logins().allow_rescue(self.leaderless_since.is_some_and(is_lasting));
     }
 }
 

@@ -50,7 +50,7 @@ fn is_rescue<N: NodeAccess>(cx: &Context<N>, user: &str) -> bool {
     let (published, auth) = (&cx.published, &cx.published.auth);
     published.directory_loss.is_some()
         && published.members.len() > 1
-        && !cx.logins.has_quorum_elsewhere()
+        && cx.logins.allows_rescue()
         && auth.is_enabled()
         && auth.check(Identity { user, revision: auth.revision() }, Requirement::Root).is_ok()
 }

@@ -105,6 +105,10 @@ fn root_saves_the_last_copy_with_its_password_after_every_directory_is_deleted()
 
         let file = site.hosts.dir.path().join("last.db").to_string_lossy().into_owned();
         let save = |user| ctl(members[0].address(), &["snapshot", "save", &file, "--user", user]);
+        let read = |member: &Member| member.ctl(&["get", "key", "--consistency=s"]);
+        for member in members {
+            retry(&["no leader"], || read(member));
+        }
         let refusal = save("root:wrong").expect_err("the password is wrong");
         assert!(refusal.contains("only the password from before"), "{refusal}");
         save("reader:secret").expect_err("the user lacks the root role");
@@ -134,8 +138,9 @@ fn a_member_without_its_directory_logs_in_root_only_while_the_others_lack_a_quor
     eventually("the deletion", || fs::remove_dir_all(lost.data_dir()));
     await_page(lost, "/readyz", "DATA DIRECTORY LOST");
     let read = |endpoints: &str| ctl(endpoints, &["get", "key", "--consistency=s", "--user=root:old"]);
-    until("the refusal", || read(lost.address()).is_err_and(|error| error.contains("no leader")));
     for _ in 0..10 {
+        let refusal = read(lost.address()).expect_err("the others have a quorum");
+        assert!(refusal.contains("no leader"), "{refusal}");
         let endpoints = format!("{},{}", lost.address(), cluster[leader].address());
         ctl(&endpoints, &["put", "key", "kept", "--user=root:old"]).expect("the other endpoint logs the user in");
     }
