@@ -49,6 +49,8 @@ fn use_proxies_while_members_restart(dir: &Path, etcdctl: &Path) {
     let grpc = proxy(dir, "grpc-proxy", &endpoints, &["--namespace=app/"]);
     for (at, member) in cluster.iter().enumerate() {
         member.kill();
+        // A write that is forwarded to the killed leader has an unknown outcome, which no proxy may retry.
+        cluster.settle();
         let value = at.to_string();
         assert_eq!(ctl(&grpc.address, &["put", "k", &value]).as_deref(), Ok("OK\n"));
         assert_eq!(ctl(&grpc.address, &["get", "k"]), Ok(format!("k\n{value}\n")));
