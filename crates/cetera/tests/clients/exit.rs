@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::clients::common::until;
-use crate::clients::setup::{HOUR, Outcome, count, poll_once, start};
+use crate::clients::setup::{HOUR, Outcome, cancel_after, count, start};
 use crate::programs::Implementation;
 
 on_both_servers!(exiting_releases_keys_and_never_hangs);
@@ -68,13 +68,7 @@ fn child(ending: &str) -> Outcome {
         "dequeue" => Builder::new_current_thread().enable_all().build()?.block_on(async {
             let queue = cetera_etcd::concurrency::Queue::new(&client, "plain");
             queue.enqueue("item").await?;
-            while count(&client, "plain/").await > 0 {
-                assert!(poll_once(queue.dequeue()).await.is_none());
-                // A removal that this poll has started completes before these writes.
-                for _ in 0..3 {
-                    client.put("barrier", "").await?;
-                }
-            }
+            cancel_after(queue.dequeue(), async || count(&client, "plain/").await == 0).await;
             Outcome::Ok(())
         })?,
         "legacy" => Runtime::new()?.block_on(async {

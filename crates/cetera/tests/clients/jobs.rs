@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::clients::common::{Gate, until};
-use crate::clients::setup::{HOUR, Outcome, canceling, count, poll_once, restore_snapshot, save_snapshot, start};
+use crate::clients::setup::{HOUR, Outcome, cancel_after, canceling, count, restore_snapshot, save_snapshot, start};
 use crate::programs::Implementation;
 
 on_both_servers!(
@@ -206,13 +206,7 @@ async fn a_canceled_dequeue_counts_no_delivery(kind: Implementation) -> Outcome 
     let (impatient, other) = (client.work_queue("jobs").with_ttl(HOUR), client.work_queue("jobs").with_ttl(HOUR));
     other.enqueue("item").await?;
     for delivery in 1..=3 {
-        while count(&client, "jobs/.claims/").await == 0 {
-            assert!(poll_once(impatient.dequeue()).await.is_none());
-            // A claim that this poll has started is applied before these writes, and so before the next read.
-            for _ in 0..3 {
-                client.put("barrier", "").await?;
-            }
-        }
+        cancel_after(impatient.dequeue(), async || count(&client, "jobs/.claims/").await > 0).await;
         let job = other.dequeue().await?;
         assert_eq!(job.deliveries(), delivery);
         job.release().await?;

@@ -1,12 +1,16 @@
 //! Provides the steps that the client tests share.
 
+use std::pin::pin;
 use std::process::Command;
+use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use cetera_etcd::Client;
 use cetera_testbed::Cluster;
 use cetera_testbed::cluster::try_settle;
 use cetera_testbed::process::{Server, free_address};
+use tokio::sync::Notify;
 
 use crate::ctl::Ctl as _;
 use crate::programs::Implementation;
@@ -67,6 +71,26 @@ pub(crate) async fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
         biased;
         output = future => Some(output),
         () = std::future::ready(()) => None,
+    }
+}
+
+/// Runs `call` until its effect is visible, and cancels it before it can return.
+///
+/// The effect is checked only when the call can proceed, so no request of the call completes unnoticed.
+pub(crate) async fn cancel_after<T>(call: impl Future<Output = T>, mut is_visible: impl AsyncFnMut() -> bool) {
+    struct Woken(Notify);
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.notify_one();
+        }
+    }
+
+    let mut call = pin!(call);
+    while !is_visible().await {
+        let woken = Arc::new(Woken(Notify::new()));
+        let waker = Waker::from(Arc::clone(&woken));
+        assert!(call.as_mut().poll(&mut Context::from_waker(&waker)).is_pending(), "the call has returned");
+        woken.0.notified().await;
     }
 }
 
