@@ -57,7 +57,7 @@ pub(crate) fn pages(write: bool) -> Result {
 pub(crate) fn build() -> Result {
     // Selecting an example enables the features of dev-dependencies, as in the rest of that build.
     let binaries = PROGRAMS.map(|program| format!("--bin={program}"));
-    shell::run(QUICK.cargo("build").args(["--bin=cetera", "--example=readme"]).args(binaries))
+    shell::run(QUICK.cargo("build").args(["--bin=cetera", "--bin=readme", "--example=readme"]).args(binaries))
 }
 
 /// Runs a build's Rust programs against its server, and compares their output with the pages.
@@ -230,8 +230,20 @@ impl<'a> Stage<'a> {
     fn play(&self) -> Result<Vec<String>> {
         thread::scope(|scope| {
             let running = PROGRAMS.map(|program| scope.spawn(|| self.run(program)));
+            self.contend_as_in_readme()?;
             running.map(|printed| printed.join().expect("a run does not panic")).into_iter().collect()
         })
+    }
+
+    /// Runs the README's program, and a second copy while the first holds the lock.
+    fn contend_as_in_readme(&self) -> Result {
+        let program = PathBuf::from(self.build.binary("readme"));
+        let mut second = String::new();
+        let first = self.follow(&program, |_| self.follow(&program, |_| Ok(())).map(|printed| second = printed))?;
+        match (first.as_str(), second.as_str()) {
+            ("acquired the lock\n", "locked by worker-1\n") => Ok(()),
+            printed => Err(format!("two copies of the README's program printed {printed:?}")),
+        }
     }
 
     /// Runs a program and performs the experiments that the tutorial suggests: revoking the lease and contending for

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 #[tokio::main]
 async fn main() -> Result<(), Error> {
-    let client = Client::new("127.0.0.1:2379")?;
+    let endpoint = std::env::args().nth(1).unwrap_or("127.0.0.1:2379".into());
+    let client = Client::new(endpoint)?;
 
     // The client renews the lease in the background. If this process dies, the lease expires and frees the lock.
     let lease = client.lease(Duration::from_secs(5)).await?;
