@@ -15,6 +15,9 @@ use super::workload::Workload;
 
 /// How long a remedy has to take effect before the operator applies it again.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// How long the operator tries to delete and compact before it turns to the other findings. Compaction waits for the
+/// history's watch, which stalls while its member is stale.
+const DISCARD_LIMIT: Duration = Duration::from_secs(5);
 const ENLARGEMENT: u64 = 128 * MIB;
 const VOLUME_MAX: u64 = 768 * MIB;
 
@@ -123,7 +126,8 @@ impl<'a> Operator<'a> {
             Remedy::DeleteKeys if !volume.is_filled() => {
                 self.applied.extend((0..MEMBERS).map(|n| ((remedy, n), Instant::now())));
                 // Another fault can make this fail. The finding then remains, and the operator tries again.
-                if let Err(error) = self.workload.discard().await {
+                let outcome = timeout(DISCARD_LIMIT, self.workload.discard()).await;
+                if let Err(error) = outcome.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                     return Ok(Some(format!("{remedy:?} failed: {error}")));
                 }
             }
