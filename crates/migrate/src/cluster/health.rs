@@ -182,7 +182,9 @@ impl Cluster {
         let described =
             [Condition::NoLeader, Condition::Stale, Condition::Fenced, Condition::Disputed].map(|it| it.row().error);
         for error in errors.filter(|error| parse_alarm(error).is_none() && !described.contains(&Some(error))) {
-            add(Blocker, "member-error", &format!("It reports an error: {error}."), "Resolve it; its log has details.");
+            let condition = Condition::of_errors(std::slice::from_ref(error));
+            let remedy = condition.first(|row| Some(row.remedy)).unwrap_or("Resolve it; its log has details.");
+            add(Blocker, "member-error", &format!("It reports an error: {error}."), remedy);
         }
     }
 

@@ -97,6 +97,15 @@ fn the_remedy_for_a_fence_names_the_marker_file() {
 }
 
 #[test]
+fn the_remedy_for_a_lost_directory_saves_the_last_copy() {
+    let (mut cluster, mut findings) = (cluster(&[MIGRATING]), Findings::default());
+    let errors = vec!["etcdserver: unhealthy cluster: the data directory is lost".to_owned()];
+    cluster.members[0].status = Some(StatusResponse { leader: 1, errors, ..Default::default() });
+    cluster.assess(0, &mut findings);
+    assert!(findings.of(Blocker).any(|it| it.code == "member-error" && it.remedy.contains("snapshot save")));
+}
+
+#[test]
 fn a_different_learner_limit_is_corrected_before_a_member_is_replaced() {
     for problem in ["--max-learners differs between the members", "disagrees about the membership"] {
         let (mut cluster, mut findings) = (cluster(&[MIGRATING]), Findings::default());
