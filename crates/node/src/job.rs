@@ -20,7 +20,7 @@ use cetera_storage::checkpoint::{self, CheckpointWriter};
 use cetera_storage::datadir;
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::{LogManifest, LogReader, RemoveJob, RewriteDone, SyncJob, WriteJob};
-use cetera_storage::vfs::{File, Vfs, is_disk_full};
+use cetera_storage::vfs::{File, Loss, Vfs, is_disk_full};
 use cetera_storage::wal::{WalReader, ballast};
 
 use crate::checkpoint_sink::{Sink, to_io};
@@ -209,6 +209,8 @@ pub enum JobDone {
         log: u32,
         error: Option<String>,
     },
+    /// The records stay in memory, because their file cannot be created in a directory that is gone.
+    RecordsStranded(Loss),
     Loaded(Loader),
     Measured(DiskSpace),
     /// The revision log is synced up to its end at the time the job was created.
@@ -258,6 +260,7 @@ impl fmt::Debug for JobDone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::RecordsWritten { log, error } => write!(f, "RecordsWritten({log}, {error:?})"),
+            Self::RecordsStranded(loss) => write!(f, "RecordsStranded({loss:?})"),
             Self::Loaded(loader) => write!(f, "Loaded({loader:?})"),
             Self::Measured(space) => write!(f, "{space:?}"),
             Self::LogSynced => f.write_str("LogSynced"),
@@ -295,7 +298,10 @@ impl Job {
         match self {
             Self::WriteRecords { log, job } => {
                 let error = job.run().err().filter(|error| !error.is_no_space() || is_injected(Bug::FullStoreIsFatal));
-                JobDone::RecordsWritten { log, error: error.map(|error| error.to_string()) }
+                match error.as_ref().and_then(|_| vfs.loss()) {
+                    Some(loss) => JobDone::RecordsStranded(loss),
+                    None => JobDone::RecordsWritten { log, error: error.map(|error| error.to_string()) },
+                }
             }
             Self::Load(cold, loader) => {
                 cold.load();

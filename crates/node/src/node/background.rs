@@ -84,6 +84,11 @@ impl Node {
                 // The files of a replaced state may be gone.
                 return error.filter(|_| log == self.checkpoints.log()).map_or(Ok(()), |error| Err(Fatal(error)));
             }
+            // This process may have the last copy of the data, so it must not exit.
+            JobDone::RecordsStranded(loss) => {
+                self.record_writer.finished();
+                self.lose_directory(Some(loss), effects);
+            }
             JobDone::Loaded(Loader::Apply) => self.apply_queue.loaded(),
             JobDone::Loaded(Loader::Slices) => self.compaction.loaded(),
             JobDone::LogSynced => {

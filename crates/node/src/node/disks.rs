@@ -34,7 +34,7 @@ impl Node {
     /// Starts writing the revision log once per tick, or sooner if much of it is only in memory.
     pub(super) fn write_records(&mut self, effects: &mut Effects) {
         let (number, applied_index) = (self.checkpoints.log(), self.state.applied_index());
-        if !self.lending.is_lent() {
+        if !self.lending.is_lent() && self.disks.loss.is_none() {
             self.record_writer.begin_if_due(self.state.store_mut().log_mut(), number, applied_index, self.now_ms);
         }
         effects.jobs.extend(self.record_writer.take_logged(self.group.durable_index()));

@@ -83,6 +83,23 @@ fn a_sole_member_whose_directory_is_deleted_rejects_writes_and_keeps_the_last_co
     assert!(fs::read(file).expect("a snapshot").windows(4).any(|bytes| bytes == b"kept"));
 }
 
+/// The first write needs a new file in the store, as does every write that fills a segment.
+#[test]
+fn a_member_keeps_running_if_a_write_needs_a_new_file_in_its_deleted_directory() {
+    let site = Site::new(1);
+    site.start_all();
+    let member = site.hosts[0].await_ready();
+    let client = member.client();
+    // A file that the member creates meanwhile fails the removal.
+    until("the directory is deleted", || fs::remove_dir_all(member.data_dir()).is_ok());
+    // The member accepts writes until it notices the loss.
+    let is_acknowledged = client.put("key", "kept").is_ok();
+    await_page(member, "/readyz", "DATA DIRECTORY LOST");
+    let file = site.hosts.dir.path().join("last.db");
+    member.ok(&["snapshot", "save", &file.to_string_lossy()]);
+    assert!(!is_acknowledged || fs::read(file).expect("a snapshot").windows(4).any(|bytes| bytes == b"kept"));
+}
+
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn root_saves_the_last_copy_with_its_password_after_every_directory_is_deleted() {
