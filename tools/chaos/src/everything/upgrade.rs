@@ -1,4 +1,5 @@
-//! Starts the cluster on etcd, migrates it to the last release and upgrades it, with kills and partitions on the way.
+//! Starts the cluster on etcd, migrates it to the last release, upgrades it, rolls it back and upgrades it again. Kills
+//! and partitions occur on the way.
 
 use cetera_rng::Rng;
 
@@ -58,8 +59,11 @@ pub(super) async fn run(cluster: &Cluster, workload: &Workload, rng: &mut Rng) -
     cluster.command(&format!("put {LIMITED}first value")).await?;
     faults::disturb(cluster, workload, rng).await?;
 
-    roll_out(cluster, workload, Release::Current, rng).await?;
+    for release in [Release::Current, Release::Previous, Release::Current] {
+        roll_out(cluster, workload, release, rng).await?;
+    }
     ensure(cluster.harness.has_hooks(), "slow disks need a --server with the feature fault-hooks")?;
+    // The last release lacks this limit, so the cluster can no longer roll back.
     cluster.command("limit set --prefix /registry/ --bytes 16000000").await?;
     // This cannot wait until the end, because faults postpone leader placement by up to 16 minutes.
     let leads = async || ensure(cluster.leader().await? == cluster.preferred, "another member leads");
@@ -74,10 +78,10 @@ async fn roll_out(cluster: &Cluster, workload: &Workload, release: Release, rng:
     for n in order {
         say(&format!("restart m{n} with the release {release:?}"));
         ensure(cluster.stop(n).await?, format!("m{n} did not exit cleanly"))?;
-        cluster.releases[n].set(Some(release));
+        let replaced = cluster.releases[n].replace(Some(release));
         cluster.start(n)?;
         cluster.await_healthy().await?;
-        if release == Release::Previous {
+        if replaced == Some(Release::Etcd) {
             cluster.command("migrate status --wait --timeout=3m").await?;
         }
         workload.await_progress().await?;
