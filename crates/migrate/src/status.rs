@@ -18,8 +18,16 @@ use crate::session::{Session, read_flags};
 /// Each round opens new connections and logs in, so this is not shorter.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The blockers that waiting does not resolve.
-const PERMANENT: [&str; 7] =
-    ["hash-differs", "fenced", "permission", "other-cluster", "split-cluster", "etcd-refused", "proxy"];
+const PERMANENT: [&str; 8] = [
+    "hash-differs",
+    "fenced",
+    "directory-lost",
+    "permission",
+    "other-cluster",
+    "split-cluster",
+    "etcd-refused",
+    "proxy",
+];
 /// Waiting ends once such a blocker has been seen this often in a row. A member that has just started can reject a token.
 const PERMANENT_ROUNDS: usize = 3;
 

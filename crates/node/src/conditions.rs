@@ -238,7 +238,7 @@ impl Published {
     }
 
     /// Returns the conditions for an effect that does not depend on the time.
-    fn timeless_conditions(&self) -> Conditions {
+    pub fn timeless_conditions(&self) -> Conditions {
         Conditions::of(self, 0)
     }
 }

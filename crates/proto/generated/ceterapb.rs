@@ -359,6 +359,9 @@ pub struct MigrationMember {
     /// Why the member is fenced or differs.
     #[prost(string, tag = "13")]
     pub problem: ::prost::alloc::string::String,
+    /// The errors of a Cetera member's Status response, except for alarms and errors that depend on the time.
+    #[prost(string, repeated, tag = "14")]
+    pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Nested message and enum types in `MigrationMember`.
 pub mod migration_member {

@@ -2,6 +2,7 @@
 
 use std::process::{Command, Stdio};
 
+use cetera_testbed::wait::{eventually, until};
 use cetera_testbed::{Cluster, Member};
 use serde_json::{Value, json};
 
@@ -122,6 +123,27 @@ fn status_leads_through_a_rolling_migration_and_finalize_ends_it() {
     }
     assert_eq!(succeed(&cluster[0], &["finalize"])["changed"], true);
     assert_eq!(succeed(&cluster[0], &["status", "--wait"])["finalized"], true);
+}
+
+/// Such a member applies no login, so it cannot return its own status.
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn status_finds_a_lost_directory_although_that_member_rejects_new_tokens() {
+    for converted in [1, 2] {
+        let mut cluster = Cluster::start(Etcd, 3, &["--bcrypt-cost=4"]);
+        enable_auth(&mut cluster);
+        let status = ["status", "--wait", "--timeout=60s", "--user=root:pw"];
+        for at in 0..converted {
+            cluster[at].stop();
+            cluster[at].start_as(Cetera);
+            succeed(&cluster[2], &status);
+        }
+        until("the directory is deleted", || std::fs::remove_dir_all(cluster[0].data_dir()).is_ok());
+        cluster[0].await_log("the data directory was deleted");
+        eventually("a write without that member", || cluster[2].ctl(&["put", "a", "c"]));
+        let report = migrate(&cluster[2], &status);
+        assert_eq!(codes(&report, "blocker"), ["directory-lost"], "{report:#}");
+    }
 }
 
 #[test]

@@ -33,7 +33,9 @@ impl Cluster {
         let has_roles = self.members.iter().any(|member| member.is_reachable && member.role.is_some());
         let lacks_leader = self.statuses().next().is_some() && self.statuses().all(|status| status.leader == 0);
         let is_led = self.members.iter().any(|member| member.role == Some(Role::Leader));
-        if lacks_leader || (has_roles && !is_led && self.unlisted.is_none()) {
+        // A member without its directory no longer follows the leader, and starting members is not its remedy.
+        let is_explained = self.members.iter().any(Member::has_lost_directory);
+        if !is_explained && (lacks_leader || (has_roles && !is_led && self.unlisted.is_none())) {
             let remedy = "Restore a quorum: start the stopped members, and check the network between them.";
             findings.add(Blocker, "no-leader", "", "No member that responded is the leader.", remedy);
         }
@@ -137,6 +139,10 @@ impl Cluster {
         }
         let mut add =
             |severity, code, text: &str, remedy: &str| findings.add(severity, code, &member.name, text, remedy);
+        if member.has_lost_directory() {
+            let row = Condition::DirectoryLost.row();
+            return add(Blocker, "directory-lost", row.message, row.remedy);
+        }
         if member.hash == Hash::Differs || member.is_fenced {
             let state =
                 if member.is_fenced { "It has stopped serving" } else { "Its data differs from other members'" };
@@ -177,11 +183,10 @@ impl Cluster {
         if member.status.as_ref().is_some_and(|status| status.leader == 0) && self.statuses().any(|s| s.leader != 0) {
             add(Blocker, "no-leader", "It has no leader.", "Check its log and its connections to the other members.");
         }
-        let errors = member.status.iter().flat_map(|status| &status.errors);
         // These have their own findings, with remedies for a migration.
         let described =
             [Condition::NoLeader, Condition::Stale, Condition::Fenced, Condition::Disputed].map(|it| it.row().error);
-        for error in errors.filter(|error| parse_alarm(error).is_none() && !described.contains(&Some(error))) {
+        for error in member.errors().filter(|error| parse_alarm(error).is_none() && !described.contains(&Some(error))) {
             let condition = Condition::of_errors(std::slice::from_ref(error));
             let remedy = condition.first(|row| Some(row.remedy)).unwrap_or("Resolve it; its log has details.");
             add(Blocker, "member-error", &format!("It reports an error: {error}."), remedy);

@@ -2,6 +2,7 @@
 
 use cetera_etcd::Client;
 use cetera_interop::support::UnsupportedPeer;
+use cetera_node::conditions::Condition;
 use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::migration_member::{self as reported, Agreement};
 use cetera_proto::ceterapb::{MigrationMember, MigrationStatusResponse};
@@ -64,6 +65,8 @@ pub(crate) struct Member {
     pub(crate) is_fenced: bool,
     /// Why the member is fenced or differs, according to a Cetera member.
     pub(crate) problem: String,
+    /// The errors that it reports through a Cetera member. Unlike its status, these need no login on this member.
+    pub(crate) reported_errors: Vec<String>,
     /// Whether a Cetera member reports that this member's cluster history differs from its own.
     pub(crate) has_other_history: bool,
     /// Why the member cannot work with the rest of the cluster.
@@ -112,6 +115,7 @@ impl Member {
             reported::Implementation::Cetera => Some(Implementation::Cetera),
         });
         self.is_fenced |= report.fenced;
+        self.reported_errors.extend_from_slice(&report.errors);
         let has_other_history = Cause::of(&report.problem) == Cause::OtherHistory;
         self.has_other_history |= has_other_history;
         if self.problem.is_empty() && !has_other_history {
@@ -143,6 +147,15 @@ impl Member {
         {
             self.status = Some(status);
         }
+    }
+
+    /// Returns the errors that the member reports by any route, possibly with repetitions.
+    pub(super) fn errors(&self) -> impl Iterator<Item = &String> {
+        self.status.iter().flat_map(|status| &status.errors).chain(&self.reported_errors)
+    }
+
+    pub(super) fn has_lost_directory(&self) -> bool {
+        self.errors().any(|error| Condition::DirectoryLost.row().error == Some(error))
     }
 
     pub(crate) fn is_etcd(&self) -> bool {

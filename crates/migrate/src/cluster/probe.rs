@@ -8,6 +8,7 @@ use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::{MigrationStatusRequest, MigrationStatusResponse};
 use cetera_proto::etcdserverpb::{StatusRequest, StatusResponse};
 use cetera_proto::services::MethodId;
+use futures_util::future::join;
 use serde_json::Value;
 
 use crate::session::{Session, call, is_denied};
@@ -45,9 +46,9 @@ impl Probe {
         token: Option<&str>,
     ) -> Probe {
         let client = anonymous.clone().map(|client| client.with_token_raw(token));
-        let status = match &client {
-            Ok(client) => status(client).await,
-            Err(error) => Err(error.clone()),
+        let (status, open_report) = match (&client, &anonymous) {
+            (Ok(client), Ok(anonymous)) => join(status(client), report(anonymous)).await,
+            (Err(error), _) | (_, Err(error)) => (Err(error.clone()), Err(error.clone())),
         };
         let client = client.ok().filter(|_| status.as_ref().err().is_none_or(is_denied));
         let mut probe = Probe {
@@ -61,10 +62,11 @@ impl Probe {
             member_id: None,
             implementation: None,
         };
-        let (Ok(anonymous), Some(client)) = (anonymous, client) else { return probe };
-        let report = match report(&anonymous).await {
-            Err(error) if is_denied(&error) => report(&client).await,
-            outcome => outcome,
+        // A member that has stopped applying entries cannot check a new token, but it still sends its report.
+        let report = match (open_report, client) {
+            (Err(_), None) => return probe,
+            (Err(error), Some(client)) if is_denied(&error) => report(&client).await,
+            (outcome, _) => outcome,
         };
         probe.implementation = match &report {
             // Earlier releases of Cetera lack the service too.

@@ -97,12 +97,27 @@ fn the_remedy_for_a_fence_names_the_marker_file() {
 }
 
 #[test]
-fn the_remedy_for_a_lost_directory_saves_the_last_copy() {
-    let (mut cluster, mut findings) = (cluster(&[MIGRATING]), Findings::default());
+fn a_lost_directory_is_the_only_blocker_whichever_route_reports_it() {
     let errors = vec!["etcdserver: unhealthy cluster: the data directory is lost".to_owned()];
-    cluster.members[0].status = Some(StatusResponse { leader: 1, errors, ..Default::default() });
-    cluster.assess(0, &mut findings);
-    assert!(findings.of(Blocker).any(|it| it.code == "member-error" && it.remedy.contains("snapshot save")));
+    for status in [Some(StatusResponse { errors: errors.clone(), ..Default::default() }), None] {
+        let mut cluster = cluster(&[MIGRATING, MIGRATING, "3.7.4"]);
+        let member = &mut cluster.members[0];
+        if status.is_none() {
+            member.merge(&MigrationMember { reachable: true, errors: errors.clone(), ..Default::default() });
+        }
+        (member.status, member.role, member.lag_entries) = (status, Some(Role::Follower), Some(3));
+        assert_eq!(assess(cluster).1, "directory-lost m1");
+    }
+}
+
+#[test]
+fn an_error_that_only_a_peer_relays_blocks_with_its_own_remedy() {
+    let (mut cluster, mut findings) = (cluster(&[MIGRATING, MIGRATING]), Findings::default());
+    let errors = vec!["etcdserver: unhealthy cluster: the write-ahead log has no space".to_owned()];
+    (cluster.members[1].status, cluster.members[1].lag_entries) = (None, None);
+    cluster.members[1].merge(&MigrationMember { reachable: true, revision: 1, errors, ..Default::default() });
+    cluster.assess(1, &mut findings);
+    assert!(findings.of(Blocker).any(|it| it.code == "member-error" && it.remedy.contains("Free some space")));
 }
 
 #[test]

@@ -79,6 +79,7 @@ pub(crate) fn own_status(published: &Published) -> MigrationMember {
         reachable: true,
         revision,
         fenced: published.fenced,
+        errors: published.timeless_conditions().iter().filter_map(|it| it.row().error).map(str::to_owned).collect(),
         ..MigrationMember::default()
     };
     with_agreement(member, problem.map(Agreement::Differs).or(agreed.map(Agreement::Agrees)))
