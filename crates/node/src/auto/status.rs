@@ -330,7 +330,11 @@ fn describe_member(member: &Listed, report: Option<&Report>, is_migrating: bool)
         Some(own) if !member.is_active || own.contains(Condition::NoLeader) => Condition::NoLeader,
         None if !member.is_active && member.is_replica() => Condition::ReplicaDown,
         None if !member.is_active && is_migrating => {
-            let text = format!("{} is down. Start it again, or replace it manually.", member.label());
+            let text = format!(
+                "{} is down. Start it again, or replace it manually. If it is already running, check its log, its \
+                 disk and its network.",
+                member.label()
+            );
             return Some(Finding::new(Condition::MemberDown, text));
         }
         None if !member.is_active => Condition::MemberDown,

@@ -471,14 +471,16 @@ conditions! {
     },
     MemberDown = "member_down" => Row {
         message: "NAME is down.",
-        remedy: "Start it again; if its data is lost, --initial-cluster-state=auto replaces it. If it is gone for \
-            good, run `etcdctl member remove MEMBER_ID`.",
+        remedy: "Start it again; if its data is lost, --initial-cluster-state=auto replaces it. If it is already \
+            running, check its log, its disk and its network. If it is gone for good, run \
+            `etcdctl member remove MEMBER_ID`.",
         scope: Scope::Cluster,
         ..DEGRADING
     },
     ReplicaDown = "replica_down" => Row {
         message: "The read replica NAME is down or unreachable, which does not affect the quorum.",
-        remedy: "If it is gone for good, run `etcdctl member remove MEMBER_ID`.",
+        remedy: "Start it again. If it is already running, check its log, its disk and its network. If it is gone for \
+            good, run `etcdctl member remove MEMBER_ID`.",
         scope: Scope::Cluster,
         ..DEGRADING
     },

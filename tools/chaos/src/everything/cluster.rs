@@ -34,6 +34,8 @@ pub(super) const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 pub(super) const DISPOSABLE: &str = "/scratch/";
 /// A prefix that is limited to one key.
 pub(super) const LIMITED: &str = "/limited/";
+/// The fault hook that makes a disk slow.
+pub(super) const SYNC_DELAY: &str = "sync_delay_us";
 const VOLUME_BYTES: [u64; MEMBERS] = [224 * MIB, 240 * MIB, 256 * MIB, 304 * MIB];
 /// The room that each volume has for etcd's files, until the migration ends.
 const ETCD_BYTES: u64 = 160 * MIB;

@@ -8,7 +8,7 @@ use cetera_rng::Rng;
 use tokio::time::sleep;
 
 use super::Result;
-use super::cluster::{Cluster, DISPOSABLE, MEMBERS, MIB, say};
+use super::cluster::{Cluster, DISPOSABLE, MEMBERS, MIB, SYNC_DELAY, say};
 use super::operator::Operator;
 use super::wait::{POLL_INTERVAL, TIMEOUT, ensure, until};
 use super::workload::Workload;
@@ -19,7 +19,6 @@ use crate::proxy::Direction;
 const LEADER_PERCENT: u64 = 40;
 /// The least free space that a healthy member has.
 const RESERVE: u64 = 92 * MIB;
-const SYNC_DELAY: &str = "sync_delay_us";
 const HUNG_US: i64 = 3_600_000_000;
 /// A flood ends after this many consecutive refusals, or after this long if another fault blocks it.
 const FLOOD_LIMITS: (u32, Duration) = (6, Duration::from_secs(45));

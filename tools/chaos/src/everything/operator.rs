@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::Result;
-use super::cluster::{Cluster, MEMBERS, MIB, YEAR, say};
+use super::cluster::{Cluster, MEMBERS, MIB, SYNC_DELAY, YEAR, say};
 use super::wait::ensure;
 use super::workload::Workload;
 
@@ -30,14 +30,18 @@ enum Remedy {
     /// Deletes keys and compacts, unless the volume has other files.
     DeleteKeys,
     RepairDisk,
+    /// Repairs the disk of a running member, if it has a fault.
+    CheckDisk,
     RenewCertificate,
     ReconnectBucket,
 }
 
 /// The code of a finding, the words that its text must contain, and the action that they call for.
-const REMEDIES: [(&str, &str, Remedy); 15] = [
+const REMEDIES: [(&str, &str, Remedy); 17] = [
     ("member_down", "Start it again", Remedy::Start),
-    ("replica_down", "is down", Remedy::Start),
+    ("member_down", "its disk", Remedy::CheckDisk),
+    ("replica_down", "Start it again", Remedy::Start),
+    ("replica_down", "its disk", Remedy::CheckDisk),
     ("no_quorum", "is down", Remedy::Start),
     ("directory_lost", "stop it", Remedy::Stop),
     ("log_full", "Free some space", Remedy::AddSpace),
@@ -99,15 +103,16 @@ impl<'a> Operator<'a> {
             if self.printed.insert((code.to_owned(), subject(text))) {
                 say(&format!("  status: {code}: {text}"));
             }
-            if let Some(action @ (remedy, n)) = decide(code, text)?
-                && self.applied.get(&action).is_none_or(|at| at.elapsed() > PATIENCE)
-                && let Some(done) = self.apply(remedy, n).await?
-            {
-                say(&format!("  operator, for m{n}: {done}"));
-                self.applied.insert(action, Instant::now());
-                sleep(self.pause).await;
-                // The other findings may be out of date now.
-                break;
+            for action @ (remedy, n) in decide(code, text)? {
+                if self.applied.get(&action).is_none_or(|at| at.elapsed() > PATIENCE)
+                    && let Some(done) = self.apply(remedy, n).await?
+                {
+                    say(&format!("  operator, for m{n}: {done}"));
+                    self.applied.insert(action, Instant::now());
+                    sleep(self.pause).await;
+                    // The other findings may be out of date now.
+                    return Ok(status);
+                }
             }
         }
         Ok(status)
@@ -142,20 +147,21 @@ impl<'a> Operator<'a> {
                 return Ok(Some(format!("enlarge the volume to {} MiB", size / MIB)));
             }
             Remedy::RepairDisk => member.hooks.heal()?,
+            Remedy::CheckDisk if member.is_running() && member.hooks.get(SYNC_DELAY) != 0 => member.hooks.heal()?,
             Remedy::RenewCertificate => cluster.install_certificate(n, YEAR)?,
             Remedy::ReconnectBucket if cluster.is_bucket_cut_off.take() => cluster.bucket_proxy.heal(),
-            Remedy::Start | Remedy::Stop | Remedy::ReconnectBucket => return Ok(None),
+            Remedy::Start | Remedy::Stop | Remedy::CheckDisk | Remedy::ReconnectBucket => return Ok(None),
         }
         Ok(Some(format!("{remedy:?}")))
     }
 }
 
-/// Returns the remedy for a finding, and the member that needs it.
-fn decide(code: &str, text: &str) -> Result<Option<(Remedy, usize)>> {
+/// Returns the remedies for a finding, each with the member that needs it.
+fn decide(code: &str, text: &str) -> Result<Vec<(Remedy, usize)>> {
     let mut rows = REMEDIES.iter().filter(|row| row.0 == code).peekable();
     let is_expected = rows.peek().is_some() || TRANSIENT.contains(&code);
     ensure(is_expected, format!("no fault explains the condition {code}: {text}"))?;
-    Ok(rows.find(|row| text.contains(row.1)).map(|row| row.2).zip(subject(text)))
+    Ok(rows.filter(|row| text.contains(row.1)).filter_map(|row| Some((row.2, subject(text)?))).collect())
 }
 
 /// Returns the first member that a text names.
@@ -169,10 +175,10 @@ mod tests {
 
     #[test]
     fn a_remedy_needs_its_code_its_words_and_a_member() {
-        assert_eq!(decide("member_down", "m2 is down. Start it again.").unwrap(), Some((Remedy::Start, 2)));
-        assert_eq!(decide("member_down", "m2 is down.").unwrap(), None);
-        assert_eq!(decide("member_down", "A member is down. Start it again.").unwrap(), None);
-        assert_eq!(decide("stale", "m2 is down. Start it again.").unwrap(), None);
+        assert_eq!(decide("member_down", "m2 is down. Start it again.").unwrap(), [(Remedy::Start, 2)]);
+        assert_eq!(decide("member_down", "m2 is down.").unwrap(), []);
+        assert_eq!(decide("member_down", "A member is down. Start it again.").unwrap(), []);
+        assert_eq!(decide("stale", "m2 is down. Start it again.").unwrap(), []);
         assert!(decide("corrupt", "m2 needs attention.").is_err());
     }
 }
