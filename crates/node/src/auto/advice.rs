@@ -133,7 +133,7 @@ fn continue_from(member: &Report, foreign: Option<&BackupEnd>) -> String {
     match foreign {
         _ if member.is_lost => format!(
             "run `etcdctl snapshot save` against {name} before you stop it, because it has the newest reachable data, \
-             and restore that snapshot"
+             and restore that snapshot. Writes that it had not applied yet are then gone"
         ),
         Some(backup) => format!(
             "choose between {name} ({}) and the continuous backup (revision {}), which have different histories: \
