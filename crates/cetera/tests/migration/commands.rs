@@ -125,11 +125,24 @@ fn status_leads_through_a_rolling_migration_and_finalize_ends_it() {
     assert_eq!(succeed(&cluster[0], &["status", "--wait"])["finalized"], true);
 }
 
+#[test]
+fn status_finds_a_lost_directory_through_that_member_alone() {
+    let mut cluster = Cluster::start(Cetera, 3, &["--bcrypt-cost=4"]);
+    enable_auth(&mut cluster);
+    let status = ["status", "--wait", "--timeout=60s", "--user=root:pw"];
+    succeed(&cluster[0], &status);
+    until("the directory is deleted", || std::fs::remove_dir_all(cluster[0].data_dir()).is_ok());
+    cluster[0].await_log("the data directory was deleted");
+    let report = migrate(&cluster[0], &status);
+    let blockers = codes(&report, "blocker");
+    assert!(blockers.contains(&"directory-lost") && !blockers.contains(&"timeout"), "{report:#}");
+}
+
 /// Such a member applies no login, so it cannot return its own status.
 #[test]
 #[ignore = "needs REAL_ETCD"]
 fn status_finds_a_lost_directory_although_that_member_rejects_new_tokens() {
-    for converted in [1, 2] {
+    for converted in 1..=3 {
         let mut cluster = Cluster::start(Etcd, 3, &["--bcrypt-cost=4"]);
         enable_auth(&mut cluster);
         let status = ["status", "--wait", "--timeout=60s", "--user=root:pw"];
@@ -143,6 +156,9 @@ fn status_finds_a_lost_directory_although_that_member_rejects_new_tokens() {
         eventually("a write without that member", || cluster[2].ctl(&["put", "a", "c"]));
         let report = migrate(&cluster[2], &status);
         assert_eq!(codes(&report, "blocker"), ["directory-lost"], "{report:#}");
+        assert_eq!(migrate(&cluster[2], &["check", "--user=root:pw"])["cluster"]["tolerates_one_down"], false);
+        let refusal = migrate(&cluster[2], &["finalize", "--user=root:pw"]).to_string();
+        assert!(refusal.contains("data directory") && !refusal.contains("outcome-unknown"), "{refusal}");
     }
 }
 

@@ -95,7 +95,7 @@ pub(super) struct Tolerance {
 
 impl Tolerance {
     pub(super) fn of(cluster: &Cluster) -> Option<Tolerance> {
-        let healthy = voters(cluster).filter(|member| member.is_reachable && !member.is_fenced).count();
+        let healthy = voters(cluster).filter(|member| member.is_up()).count();
         let voters = voters(cluster).count();
         cluster.unlisted.is_none().then_some(Tolerance { voters, healthy, quorum: voters / 2 + 1 })
     }

@@ -34,8 +34,14 @@ impl Cluster {
         let lacks_leader = self.statuses().next().is_some() && self.statuses().all(|status| status.leader == 0);
         let is_led = self.members.iter().any(|member| member.role == Some(Role::Leader));
         // A member without its directory no longer follows the leader, and starting members is not its remedy.
-        let is_explained = self.members.iter().any(Member::has_lost_directory);
-        if !is_explained && (lacks_leader || (has_roles && !is_led && self.unlisted.is_none())) {
+        if self.members.iter().any(Member::has_lost_directory) {
+            let voters = || self.members.iter().filter(|member| member.role != Some(Role::Learner));
+            if self.unlisted.is_none() && 2 * voters().filter(|member| member.is_up()).count() <= voters().count() {
+                let message = "Too few voters are reachable and have their data directory to form a quorum.";
+                let remedy = "Stop no member. Run `cetera status`, and follow its advice.";
+                findings.add(Blocker, "no-leader", "", message, remedy);
+            }
+        } else if lacks_leader || (has_roles && !is_led && self.unlisted.is_none()) {
             let remedy = "Restore a quorum: start the stopped members, and check the network between them.";
             findings.add(Blocker, "no-leader", "", "No member that responded is the leader.", remedy);
         }

@@ -65,7 +65,7 @@ pub(crate) struct Member {
     pub(crate) is_fenced: bool,
     /// Why the member is fenced or differs, according to a Cetera member.
     pub(crate) problem: String,
-    /// The errors that it reports through a Cetera member. Unlike its status, these need no login on this member.
+    /// The errors in its metrics and in the reports of Cetera members. Unlike its status, these need no login on it.
     pub(crate) reported_errors: Vec<String>,
     /// Whether a Cetera member reports that this member's cluster history differs from its own.
     pub(crate) has_other_history: bool,
@@ -97,7 +97,8 @@ impl Member {
             client: probe.and_then(|probe| probe.client.clone()),
             status,
             error: probe.and_then(|probe| probe.report_error.as_deref()).unwrap_or(error).to_owned(),
-            is_reachable: probe.is_some_and(|probe| probe.client.is_some()),
+            is_reachable: probe.is_some_and(|probe| probe.client.is_some() || !probe.errors.is_empty()),
+            reported_errors: probe.map(|probe| probe.errors.clone()).unwrap_or_default(),
             implementation: probe.and_then(|probe| probe.implementation),
             version: probe.and_then(|probe| probe.version.clone()),
             role: role.or(listed.is_learner.then_some(Role::Learner)),
@@ -156,6 +157,12 @@ impl Member {
 
     pub(super) fn has_lost_directory(&self) -> bool {
         self.errors().any(|error| Condition::DirectoryLost.row().error == Some(error))
+    }
+
+    /// Returns whether the member can be part of a quorum.
+    pub(crate) fn is_up(&self) -> bool {
+        let errors: Vec<_> = self.errors().cloned().collect();
+        self.is_reachable && !self.is_fenced && !Condition::of_errors(&errors).any(|row| row.is_not_serving)
     }
 
     pub(crate) fn is_etcd(&self) -> bool {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cetera_etcd::raw::Status;
 use cetera_etcd::{Client, Code};
+use cetera_node::conditions::Condition;
 use cetera_proto::cause::Cause;
 use cetera_proto::ceterapb::{MigrationStatusRequest, MigrationStatusResponse};
 use cetera_proto::etcdserverpb::{StatusRequest, StatusResponse};
@@ -31,6 +32,8 @@ pub(super) struct Probe {
     pub(super) report: Option<MigrationStatusResponse>,
     /// Why the implementation is unknown although the endpoint responded.
     pub(super) report_error: Option<String>,
+    /// The errors that a Cetera member's metrics show, if it did not return its status.
+    pub(super) errors: Vec<String>,
     pub(super) cluster_id: Option<u64>,
     pub(super) member_id: Option<u64>,
     pub(super) implementation: Option<Implementation>,
@@ -58,13 +61,17 @@ impl Probe {
             status,
             report: None,
             report_error: None,
+            errors: Vec::new(),
             cluster_id: None,
             member_id: None,
             implementation: None,
         };
-        // A member that has stopped applying entries cannot check a new token, but it still sends its report.
+        // A member that has stopped applying entries cannot check a new token, but its metrics need none.
+        if probe.status.is_err() && open_report.as_ref().err().is_none_or(is_denied) {
+            probe.errors = errors_in(&session.page(&probe.endpoint, "/metrics").await.unwrap_or_default());
+        }
         let report = match (open_report, client) {
-            (Err(_), None) => return probe,
+            (Err(_), None) if probe.errors.is_empty() => return probe,
             (Err(error), Some(client)) if is_denied(&error) => report(&client).await,
             (outcome, _) => outcome,
         };
@@ -100,6 +107,14 @@ impl Probe {
     async fn json(&self, session: &Session, path: &str) -> Value {
         serde_json::from_slice(&session.page(&self.endpoint, path).await.unwrap_or_default()).unwrap_or_default()
     }
+}
+
+/// Returns the errors of the conditions that are active in a page of metrics.
+fn errors_in(metrics: &[u8]) -> Vec<String> {
+    let metrics = String::from_utf8_lossy(metrics);
+    let active = metrics.lines().filter_map(|line| line.strip_prefix("cetera_condition{code=\"")?.strip_suffix(" 1"));
+    let conditions = active.filter_map(|labels| Condition::of_code(labels.split_once('"')?.0));
+    conditions.filter_map(|condition| condition.row().error).map(str::to_owned).collect()
 }
 
 pub(super) async fn status(client: &Client) -> Result<StatusResponse, Status> {

@@ -111,6 +111,14 @@ fn a_lost_directory_is_the_only_blocker_whichever_route_reports_it() {
 }
 
 #[test]
+fn members_without_their_directories_do_not_count_toward_the_quorum() {
+    let errors = vec!["etcdserver: unhealthy cluster: the data directory is lost".to_owned()];
+    let mut cluster = cluster(&[MIGRATING, MIGRATING, "3.7.4"]);
+    cluster.members[..2].iter_mut().for_each(|member| member.reported_errors.clone_from(&errors));
+    assert_eq!(assess(cluster).1, "directory-lost m1,m2; no-leader ");
+}
+
+#[test]
 fn an_error_that_only_a_peer_relays_blocks_with_its_own_remedy() {
     let (mut cluster, mut findings) = (cluster(&[MIGRATING, MIGRATING]), Findings::default());
     let errors = vec!["etcdserver: unhealthy cluster: the write-ahead log has no space".to_owned()];

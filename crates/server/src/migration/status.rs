@@ -8,6 +8,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use cetera_node::Published;
+use cetera_node::conditions::Condition;
 use cetera_node::migration::Agreement;
 use cetera_peer::remote;
 use cetera_proto::cause::Cause;
@@ -176,6 +177,7 @@ pub(super) enum Blocker {
     Etcd,
     NeverStarted,
     Unreachable,
+    DirectoryLost,
     Fenced,
     OtherHistory,
     Differs,
@@ -188,6 +190,7 @@ impl Blocker {
             (member.implementation() == Implementation::Etcd, Blocker::Etcd),
             (!member.reachable && member.name.is_empty(), Blocker::NeverStarted),
             (!member.reachable, Blocker::Unreachable),
+            (Condition::of_errors(&member.errors).contains(Condition::DirectoryLost), Blocker::DirectoryLost),
             (member.fenced, Blocker::Fenced),
             (Cause::of(&member.problem) == Cause::OtherHistory, Blocker::OtherHistory),
             (member.agreement() == Verdict::Differs, Blocker::Differs),
@@ -201,6 +204,7 @@ impl Blocker {
             Blocker::Etcd => ("still running etcd", "restart with Cetera, or run member remove"),
             Blocker::NeverStarted => ("never started, and may be etcd", "start with Cetera, or run member remove"),
             Blocker::Unreachable => ("unreachable, and may be etcd", "start with Cetera, or run member remove"),
+            Blocker::DirectoryLost => ("has lost its data directory", "follow the remedy in the member's log"),
             Blocker::Fenced => ("fenced", "follow the remedy in the member's log"),
             Blocker::OtherHistory => ("has a different cluster history", "follow the remedy in the member's log"),
             Blocker::Differs => ("states differ", "snapshot each member, then replace those with the wrong data"),
