@@ -33,10 +33,11 @@ impl Cluster {
         let has_roles = self.members.iter().any(|member| member.is_reachable && member.role.is_some());
         let lacks_leader = self.statuses().next().is_some() && self.statuses().all(|status| status.leader == 0);
         let is_led = self.members.iter().any(|member| member.role == Some(Role::Leader));
-        // A member without its directory no longer follows the leader, and starting members is not its remedy.
+        // A member without its directory reports no leader even if the cluster has one, so count the voters instead.
         if self.members.iter().any(Member::has_lost_directory) {
             let voters = || self.members.iter().filter(|member| member.role != Some(Role::Learner));
-            if self.unlisted.is_none() && 2 * voters().filter(|member| member.is_up()).count() <= voters().count() {
+            let intact = voters().filter(|member| member.is_reachable && !member.has_lost_directory());
+            if self.unlisted.is_none() && 2 * intact.count() <= voters().count() {
                 let message = "Too few voters are reachable and have their data directory to form a quorum.";
                 let remedy = "Stop no member. Run `cetera status`, and follow its advice.";
                 findings.add(Blocker, "no-leader", "", message, remedy);

@@ -159,7 +159,7 @@ impl Member {
         self.errors().any(|error| Condition::DirectoryLost.row().error == Some(error))
     }
 
-    /// Returns whether the member can be part of a quorum.
+    /// Returns whether the member is reachable and in service.
     pub(crate) fn is_up(&self) -> bool {
         let errors: Vec<_> = self.errors().cloned().collect();
         self.is_reachable && !self.is_fenced && !Condition::of_errors(&errors).any(|row| row.is_not_serving)

@@ -1,5 +1,6 @@
 //! Tests the phase and the blockers of clusters whose members do not all work together.
 
+use cetera_node::conditions::Condition;
 use cetera_proto::ceterapb::MigrationMember;
 use cetera_proto::ceterapb::migration_member::Agreement;
 
@@ -116,6 +117,15 @@ fn members_without_their_directories_do_not_count_toward_the_quorum() {
     let mut cluster = cluster(&[MIGRATING, MIGRATING, "3.7.4"]);
     cluster.members[..2].iter_mut().for_each(|member| member.reported_errors.clone_from(&errors));
     assert_eq!(assess(cluster).1, "directory-lost m1,m2; no-leader ");
+}
+
+#[test]
+fn a_stale_voter_still_counts_toward_the_quorum() {
+    let mut cluster = cluster(&[MIGRATING, MIGRATING, MIGRATING]);
+    for (at, condition) in [(1, Condition::DirectoryLost), (2, Condition::Stale)] {
+        cluster.members[at].reported_errors.extend(condition.row().error.map(str::to_owned));
+    }
+    assert_eq!(assess(cluster).1, "directory-lost m2");
 }
 
 #[test]
