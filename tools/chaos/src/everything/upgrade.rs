@@ -63,7 +63,7 @@ pub(super) async fn run(cluster: &Cluster, workload: &Workload, rng: &mut Rng) -
         roll_out(cluster, workload, release, rng).await?;
     }
     ensure(cluster.harness.has_hooks(), "slow disks need a --server with the feature fault-hooks")?;
-    // The last release lacks this limit, so the cluster can no longer roll back.
+    // This limit prevents a rollback, so it must come last.
     cluster.command("limit set --prefix /registry/ --bytes 16000000").await?;
     // This cannot wait until the end, because faults postpone leader placement by up to 16 minutes.
     let leads = async || ensure(cluster.leader().await? == cluster.preferred, "another member leads");
