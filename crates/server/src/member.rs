@@ -4,6 +4,7 @@
 //! and sockets. Signals, resource limits, the exit code and systemd notification belong to the program. All members in
 //! a process share the log and the metrics.
 
+mod full_disk;
 mod health;
 mod host;
 mod listeners;
@@ -29,6 +30,7 @@ use cetera_proto::services::MethodId;
 use cetera_storage::datadir;
 use cetera_storage::vfs::{Loss, RealVfs, Vfs};
 
+pub(crate) use self::full_disk::Attempt;
 pub(crate) use self::host::Host;
 pub(crate) use self::local_socket::LocalSocket;
 use self::place::Place;

@@ -19,11 +19,12 @@ use cetera_formats::redact_keys;
 use cetera_log as log;
 use cetera_net::open_files;
 use cetera_net::supervisor::Supervisor;
+use cetera_node::conditions::Condition;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::bootstrap::Machine;
 use crate::kubernetes::Pod;
-use crate::member::{Host, Member, MemberEvent, Restart};
+use crate::member::{Attempt, Host, Member, MemberEvent, Restart};
 
 /// More threads than a failed startup frees when it stops them.
 const STARTUP_THREADS: usize = 24;
@@ -201,16 +202,23 @@ fn serve(mut config: Config) -> Result<(), String> {
             (None, None) => {}
         }
     };
-    let mut restart = None;
+    let (mut restart, mut pause) = (None, Duration::ZERO);
     let (mut member, signal) = loop {
         let mut machine = Machine::pinning(&config.data_dir)?;
         machine.cores = threads::choose(&config, machine.cores);
         log::info!("sized the thread pools", "threads" = machine.cores);
         let host = Host::Program(Some(&supervisor));
+        let attempt = Attempt::after(std::mem::take(&mut pause));
         let member = Member::start_in(host, config.clone(), &machine, sender.clone(), restart);
         if member.is_err() && config.is_auto() && machine.vfs.loss().is_some() {
             log::warning!("the data directory was replaced during startup; starting again");
             restart = Some(Restart::Reopen);
+            continue;
+        }
+        if let Some(next) = member.as_ref().err().and_then(|error| attempt.pause(error, &config, restart)) {
+            supervisor.set_problem(Condition::LogFull.row().supervisor);
+            pause = next;
+            std::thread::sleep(pause);
             continue;
         }
         // Not dropped at exit, so that the process does not wait for background work such as a checkpoint.

@@ -120,3 +120,22 @@ fn a_member_whose_log_failed_on_a_full_disk_serves_reads_and_then_resumes() {
         assert_eq!(member.ctl(&["get", "before", "--print-value-only"]).expect("a read"), "kept\n");
     }
 }
+
+#[test]
+fn a_member_that_cannot_start_on_a_full_disk_waits_for_space() {
+    for fault in ["write_error", "sync_error"] {
+        let mut member = sole("one");
+        enable_faults(&mut member);
+        member.start().await_ready();
+        member.ok(&["put", "before", "kept"]);
+        member.kill();
+
+        set_faults(&member, &format!("{fault} {}\n", rustix::io::Errno::NOSPC.raw_os_error()));
+        member.start();
+        until("a second attempt", || member.log().matches("this member starts once there is free space").count() > 1);
+
+        set_faults(&member, &format!("{fault} 0\n"));
+        member.await_ready().ok(&["put", "after", "value"]);
+        assert_eq!(member.ctl(&["get", "before", "--print-value-only"]).expect("a read"), "kept\n");
+    }
+}
