@@ -20,7 +20,7 @@ use cetera_log as log;
 
 use self::outage::Outage;
 use crate::bootstrap::Machine;
-use crate::member::{Attempt, Host, LocalSocket, Member, MemberEvent, Restart, prepare_directory};
+use crate::member::{Attempts, Host, LocalSocket, Member, MemberEvent, Restart, prepare_directory};
 use crate::program::threads;
 
 /// The numbers in [`MemberEvent::Stop`].
@@ -161,20 +161,23 @@ impl Runner {
         let config = &self.setup.config;
         let socket = self.setup.has_local_socket.then(LocalSocket::default);
         let host = Host::Embedding { is_stopping: &self.is_stopping, socket: socket.as_ref() };
-        let (mut restart, mut pause) = (None, Duration::ZERO);
+        let (mut restart, mut attempts) = (None, Attempts::default());
         // The flag is set before its event is sent, so this check covers an event that the loop discards.
         while !self.is_stopping.load(Ordering::Acquire) {
             let machine = self.machine()?;
-            let attempt = Attempt::after(std::mem::take(&mut pause));
+            attempts.begin(config)?;
             restart = match Member::start_in(host, config.clone(), &machine, self.sender.clone(), restart) {
-                Ok(member) => self.serve(member, socket.as_ref(), report)?,
+                Ok(member) => {
+                    attempts = Attempts::default();
+                    self.serve(member, socket.as_ref(), report)?
+                }
                 Err(_) if self.is_stopping.load(Ordering::Acquire) => None,
                 // The data directory was replaced during startup.
                 Err(_) if config.is_auto() && machine.vfs.loss().is_some() => Some(Restart::Reopen),
                 // The caller waits for the first start, and can repeat it.
                 Err(error) if restart.is_none() => return Err(error.into()),
                 Err(error) => {
-                    pause = attempt.pause(&error, config, restart).ok_or(error)?;
+                    let pause = attempts.fail(error, config, restart)?;
                     // Only a request to stop arrives now.
                     _ = self.events.recv_timeout(pause);
                     restart

@@ -30,7 +30,7 @@ use cetera_proto::services::MethodId;
 use cetera_storage::datadir;
 use cetera_storage::vfs::{Loss, RealVfs, Vfs};
 
-pub(crate) use self::full_disk::Attempt;
+pub(crate) use self::full_disk::Attempts;
 pub(crate) use self::host::Host;
 pub(crate) use self::local_socket::LocalSocket;
 use self::place::Place;

@@ -24,7 +24,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::bootstrap::Machine;
 use crate::kubernetes::Pod;
-use crate::member::{Attempt, Host, Member, MemberEvent, Restart};
+use crate::member::{Attempts, Host, Member, MemberEvent, Restart};
 
 /// More threads than a failed startup frees when it stops them.
 const STARTUP_THREADS: usize = 24;
@@ -202,27 +202,30 @@ fn serve(mut config: Config) -> Result<(), String> {
             (None, None) => {}
         }
     };
-    let (mut restart, mut pause) = (None, Duration::ZERO);
+    let (mut restart, mut attempts) = (None, Attempts::default());
     let (mut member, signal) = loop {
         let mut machine = Machine::pinning(&config.data_dir)?;
         machine.cores = threads::choose(&config, machine.cores);
         log::info!("sized the thread pools", "threads" = machine.cores);
         let host = Host::Program(Some(&supervisor));
-        let attempt = Attempt::after(std::mem::take(&mut pause));
+        attempts.begin(&config)?;
         let member = Member::start_in(host, config.clone(), &machine, sender.clone(), restart);
         if member.is_err() && config.is_auto() && machine.vfs.loss().is_some() {
             log::warning!("the data directory was replaced during startup; starting again");
             restart = Some(Restart::Reopen);
             continue;
         }
-        if let Some(next) = member.as_ref().err().and_then(|error| attempt.pause(error, &config, restart)) {
-            supervisor.set_problem(Condition::LogFull.row().supervisor);
-            pause = next;
-            std::thread::sleep(pause);
-            continue;
-        }
-        // Not dropped at exit, so that the process does not wait for background work such as a checkpoint.
-        let mut member = ManuallyDrop::new(member?);
+        let mut member = match member {
+            // Not dropped at exit, so that the process does not wait for background work such as a checkpoint.
+            Ok(member) => ManuallyDrop::new(member),
+            Err(error) => {
+                let pause = attempts.fail(error, &config, restart)?;
+                supervisor.set_problem(Condition::LogFull.row().supervisor);
+                std::thread::sleep(pause);
+                continue;
+            }
+        };
+        attempts = Attempts::default();
         pod.iter().for_each(|pod| pod.attach(member.proposer()));
         started.store(true, Ordering::Release);
         member.report_to(&supervisor)?;

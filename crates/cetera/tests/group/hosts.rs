@@ -121,21 +121,48 @@ fn a_member_whose_log_failed_on_a_full_disk_serves_reads_and_then_resumes() {
     }
 }
 
+/// Returns a member with one key that has been restarted while `fault` reports a full disk.
+fn waiting_for_space(fault: &str) -> Member {
+    let mut member = sole("one");
+    enable_faults(&mut member);
+    member.start().await_ready();
+    member.ok(&["put", "before", "kept"]);
+    member.kill();
+
+    set_faults(&member, &format!("{fault} {}\n", rustix::io::Errno::NOSPC.raw_os_error()));
+    member.start();
+    until("a second attempt", || member.log().matches("this member starts once there is free space").count() > 1);
+    member
+}
+
 #[test]
 fn a_member_that_cannot_start_on_a_full_disk_waits_for_space() {
     for fault in ["write_error", "sync_error"] {
-        let mut member = sole("one");
-        enable_faults(&mut member);
-        member.start().await_ready();
-        member.ok(&["put", "before", "kept"]);
-        member.kill();
-
-        set_faults(&member, &format!("{fault} {}\n", rustix::io::Errno::NOSPC.raw_os_error()));
-        member.start();
-        until("a second attempt", || member.log().matches("this member starts once there is free space").count() > 1);
-
+        let member = waiting_for_space(fault);
         set_faults(&member, &format!("{fault} 0\n"));
         member.await_ready().ok(&["put", "after", "value"]);
         assert_eq!(member.ctl(&["get", "before", "--print-value-only"]).expect("a read"), "kept\n");
+    }
+}
+
+#[test]
+fn a_waiting_member_exits_if_its_directory_is_moved() {
+    let member = waiting_for_space("write_error");
+    fs::rename(member.data_dir(), member.data_dir().with_extension("moved")).expect("a move");
+    let (status, log) = member.await_exit();
+    assert_eq!(status.code(), Some(1), "{log}");
+    assert!(log.contains("was moved or deleted while this member waited"), "{log}");
+}
+
+#[test]
+fn a_new_member_exits_on_a_full_disk() {
+    let mut member = sole("one");
+    enable_faults(&mut member);
+    set_faults(&member, &format!("sync_error {}\n", rustix::io::Errno::NOSPC.raw_os_error()));
+    // The second start finds the files that the first one left.
+    for _ in 0..2 {
+        let (status, log) = member.start().await_exit();
+        assert_eq!(status.code(), Some(1), "{log}");
+        assert!(log.contains("No space left on device") || log.contains("out of disk space"), "{log}");
     }
 }

@@ -8,44 +8,71 @@ use std::time::{Duration, Instant};
 
 use cetera_config::Config;
 use cetera_log as log;
-use cetera_storage::datadir;
+use cetera_node::recovery::ownership;
 use cetera_storage::vfs::RealVfs;
-use cetera_storage::wal::WalError;
+use cetera_storage::wal::{Wal, WalError};
 use rustix::io::Errno;
 
 use super::Restart;
 
+const WAL_DIR: &str = "member/wal";
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// One attempt to start a member.
-pub(crate) struct Attempt {
-    began: Instant,
+/// The attempts that one start of a member takes.
+#[derive(Default)]
+pub(crate) struct Attempts {
+    /// When the current attempt began, if it found an existing member.
+    began: Option<Instant>,
+    /// The last pause, or zero before the first one.
     pause: Duration,
 }
 
-impl Attempt {
-    /// Begins an attempt. `pause` is how long the caller waited after the previous one.
-    pub(crate) fn after(pause: Duration) -> Attempt {
-        Attempt { began: Instant::now(), pause }
+impl Attempts {
+    /// Begins an attempt. Fails if the member has gone during a pause, because the attempt would create an empty store.
+    pub(crate) fn begin(&mut self, config: &Config) -> Result<(), String> {
+        self.began = self.find_member(config)?.then(Instant::now);
+        Ok(())
     }
 
-    /// Returns how long to wait before the next attempt, or `None` if `error` is final.
-    pub(crate) fn pause(self, error: &str, config: &Config, restart: Option<Restart>) -> Option<Duration> {
-        // A volume without room for a new member is a mistake, and a removed member is set aside only once.
-        let has_member = || datadir::find_data(&RealVfs, &config.data_dir).is_ok_and(|found| found.is_some());
-        if !names_full_disk(error) || matches!(restart, Some(Restart::Removed { .. })) || !has_member() {
-            return None;
-        }
-        // An attempt may read gigabytes of log, so it takes at most half of the time.
-        let pause = (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX).max(self.began.elapsed());
+    /// Returns how long to wait after the current attempt failed with `error`, or the final error.
+    pub(crate) fn fail(
+        &mut self,
+        error: String,
+        config: &Config,
+        restart: Option<Restart>,
+    ) -> Result<Duration, String> {
+        // A new member would join its cluster again in each attempt, and a removed one is set aside only once.
+        let is_existing = self.find_member(config)? && !matches!(restart, Some(Restart::Removed { .. }));
+        let Some(began) = self.began.filter(|_| is_existing && names_full_disk(&error)) else { return Err(error) };
+        let wal_dir = config.wal_dir.clone().unwrap_or_else(|| config.data_dir.join(WAL_DIR));
         log::warning!(
             "cannot start on a full disk; this member starts once there is free space",
             "error" = error,
             "data-dir" = log::Shown(config.data_dir.display()),
+            "wal-dir" = log::Shown(wal_dir.display()),
         );
-        Some(pause)
+        // An attempt may read gigabytes of log, so it takes at most half of the time.
+        self.pause = (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX).max(began.elapsed());
+        Ok(self.pause)
     }
+
+    fn find_member(&self, config: &Config) -> Result<bool, String> {
+        match has_member(config) {
+            false if !self.pause.is_zero() => Err(format!(
+                "{}: the data directory or its write-ahead log was moved or deleted while this member waited for free \
+                 space; put it back, or start the member with its new location",
+                config.data_dir.display()
+            )),
+            found => Ok(found),
+        }
+    }
+}
+
+/// Returns whether the data directory holds a member whose first start was completed.
+fn has_member(config: &Config) -> bool {
+    Wal::exists(&RealVfs, &config.data_dir.join(WAL_DIR)).unwrap_or(false)
+        && ownership::had_log(&RealVfs, &config.data_dir).unwrap_or(false)
 }
 
 /// Startup reports its errors as text. A log that fails while it is opened could not erase a write that did not fit.
