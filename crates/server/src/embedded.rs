@@ -165,7 +165,7 @@ impl Runner {
         // The flag is set before its event is sent, so this check covers an event that the loop discards.
         while !self.is_stopping.load(Ordering::Acquire) {
             let machine = self.machine()?;
-            attempts.begin(config)?;
+            attempts.begin(config, machine.vfs.as_ref())?;
             restart = match Member::start_in(host, config.clone(), &machine, self.sender.clone(), restart) {
                 Ok(member) => {
                     attempts = Attempts::default();

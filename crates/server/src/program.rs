@@ -208,7 +208,10 @@ fn serve(mut config: Config) -> Result<(), String> {
         machine.cores = threads::choose(&config, machine.cores);
         log::info!("sized the thread pools", "threads" = machine.cores);
         let host = Host::Program(Some(&supervisor));
-        attempts.begin(&config)?;
+        if let Err(error) = attempts.begin(&config, machine.vfs.as_ref()) {
+            drop(machine);
+            idle(&error, &supervisor);
+        }
         let member = Member::start_in(host, config.clone(), &machine, sender.clone(), restart);
         if member.is_err() && config.is_auto() && machine.vfs.loss().is_some() {
             log::warning!("the data directory was replaced during startup; starting again");
@@ -254,6 +257,15 @@ fn serve(mut config: Config) -> Result<(), String> {
         exit_with_signal(signal).map_err(|error| error.to_string())?;
     }
     result
+}
+
+/// Waits for a signal. If the process exited instead, its supervisor would restart it on an empty directory.
+fn idle(error: &str, supervisor: &Supervisor) -> ! {
+    log::error!("this member will not start", "error" = error);
+    supervisor.set_problem(Some("The data directory is gone; see the log before a restart"));
+    loop {
+        std::thread::park();
+    }
 }
 
 /// Terminates the process with `signal`. Returns only in PID 1, which has no default signal actions.

@@ -146,12 +146,19 @@ fn a_member_that_cannot_start_on_a_full_disk_waits_for_space() {
 }
 
 #[test]
-fn a_waiting_member_exits_if_its_directory_is_moved() {
+fn a_waiting_member_whose_directory_is_moved_neither_starts_nor_exits() {
     let member = waiting_for_space("write_error");
-    fs::rename(member.data_dir(), member.data_dir().with_extension("moved")).expect("a move");
-    let (status, log) = member.await_exit();
-    assert_eq!(status.code(), Some(1), "{log}");
-    assert!(log.contains("was moved or deleted while this member waited"), "{log}");
+    let moved = member.data_dir().with_extension("moved");
+    fs::rename(member.data_dir(), &moved).expect("a move");
+    member.await_log("was moved or deleted while this member waited");
+    assert!(!member.data_dir().exists());
+
+    set_faults(&member, "write_error 0\n");
+    fs::rename(&moved, member.data_dir()).expect("a move");
+    assert!(!member.log().contains("server failed"));
+    member.kill();
+    member.start().await_ready();
+    assert_eq!(member.ctl(&["get", "before", "--print-value-only"]).expect("a read"), "kept\n");
 }
 
 #[test]

@@ -4,12 +4,13 @@
 //! space even for that, and the ballast may be used up.
 
 use std::io;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cetera_config::Config;
 use cetera_log as log;
 use cetera_node::recovery::ownership;
-use cetera_storage::vfs::RealVfs;
+use cetera_storage::vfs::{RealVfs, Vfs};
 use cetera_storage::wal::{Wal, WalError};
 use rustix::io::Errno;
 
@@ -30,12 +31,24 @@ pub(crate) struct Attempts {
 
 impl Attempts {
     /// Begins an attempt. Fails if the member has gone during a pause, because the attempt would create an empty store.
-    pub(crate) fn begin(&mut self, config: &Config) -> Result<(), String> {
-        self.began = self.find_member(config)?.then(Instant::now);
+    pub(crate) fn begin(&mut self, config: &Config, vfs: &dyn Vfs) -> Result<(), String> {
+        if !self.pause.is_zero() {
+            // This pins the directory, so that the attempt follows a move that comes after the check.
+            _ = vfs.list(&config.data_dir);
+        }
+        self.began = has_member(config).then(Instant::now);
+        if self.began.is_none() && !self.pause.is_zero() {
+            return Err(format!(
+                "{} or {} was moved or deleted while this member waited for free space; put it back or configure its \
+                 new location, and then restart the member",
+                config.data_dir.display(),
+                wal_dir(config).display()
+            ));
+        }
         Ok(())
     }
 
-    /// Returns how long to wait after the current attempt failed with `error`, or the final error.
+    /// Returns how long to wait after the current attempt failed with `error`, or that error if it is final.
     pub(crate) fn fail(
         &mut self,
         error: String,
@@ -43,30 +56,29 @@ impl Attempts {
         restart: Option<Restart>,
     ) -> Result<Duration, String> {
         // A new member would join its cluster again in each attempt, and a removed one is set aside only once.
-        let is_existing = self.find_member(config)? && !matches!(restart, Some(Restart::Removed { .. }));
-        let Some(began) = self.began.filter(|_| is_existing && names_full_disk(&error)) else { return Err(error) };
-        let wal_dir = config.wal_dir.clone().unwrap_or_else(|| config.data_dir.join(WAL_DIR));
+        let is_removed = matches!(restart, Some(Restart::Removed { .. }));
+        let Some(began) = self.began.filter(|_| !is_removed) else { return Err(error) };
+        if !self.pause.is_zero() && !has_member(config) {
+            // The next attempt reports the move.
+            return Ok(Duration::ZERO);
+        }
+        if !names_full_disk(&error) {
+            return Err(error);
+        }
         log::warning!(
             "cannot start on a full disk; this member starts once there is free space",
             "error" = error,
             "data-dir" = log::Shown(config.data_dir.display()),
-            "wal-dir" = log::Shown(wal_dir.display()),
+            "wal-dir" = log::Shown(wal_dir(config).display()),
         );
         // An attempt may read gigabytes of log, so it takes at most half of the time.
         self.pause = (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX).max(began.elapsed());
         Ok(self.pause)
     }
+}
 
-    fn find_member(&self, config: &Config) -> Result<bool, String> {
-        match has_member(config) {
-            false if !self.pause.is_zero() => Err(format!(
-                "{}: the data directory or its write-ahead log was moved or deleted while this member waited for free \
-                 space; put it back, or start the member with its new location",
-                config.data_dir.display()
-            )),
-            found => Ok(found),
-        }
-    }
+fn wal_dir(config: &Config) -> PathBuf {
+    config.wal_dir.clone().unwrap_or_else(|| config.data_dir.join(WAL_DIR))
 }
 
 /// Returns whether the data directory holds a member whose first start was completed.
