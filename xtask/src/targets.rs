@@ -52,9 +52,10 @@ pub(crate) fn check() -> Result {
 pub(crate) fn macos() -> Result {
     add_target(MACOS)?;
     let tools = shell::cache_dir()?.join("zig");
-    if !tools.join("bin/pip").exists() {
+    // A cached environment stops working when the system's Python is upgraded.
+    if shell::output(Command::new(tools.join("bin/pip")).arg("--version")).is_err() {
         shell::run(script("test-deps").arg("python3-venv"))?;
-        shell::run(Command::new("python3").args(["-m", "venv"]).arg(&tools))?;
+        shell::run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&tools))?;
     }
     let packages = ["install", "--quiet", "ziglang==0.14.1", "cargo-zigbuild==0.24.1"];
     shell::run(Command::new(tools.join("bin/pip")).args(packages))?;
