@@ -42,7 +42,7 @@ pub(crate) fn command(args: &[String]) -> Result {
     let server = options.server.clone().map_or_else(|| shell::server().map(PathBuf::from), Ok)?;
     let sandbox = Sandbox::new(&server, compile()?)?;
     let all = sandbox.list()?;
-    let mut lists = Lists::read(&all)?;
+    let mut lists = Lists::read(&all, sandbox.is_real_etcd())?;
     if sandbox.is_real_etcd() {
         lists.exceptions.clear();
     }

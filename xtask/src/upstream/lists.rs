@@ -17,10 +17,12 @@ pub(super) struct Lists {
 }
 
 impl Lists {
-    /// Reads the lists. Every line must name one of `tests`.
-    pub(super) fn read(tests: &[Test]) -> Result<Lists> {
+    /// Reads the lists. Every line must name one of `tests`, except for real etcd, which lacks the tests of Cetera's
+    /// own features.
+    pub(super) fn read(tests: &[Test], is_real_etcd: bool) -> Result<Lists> {
         let read = |file: &str, needs_reason| {
             let text = fs::read_to_string(shell::root().join(MODULE).join(file)).map_err(|error| error.to_string());
+            let text = text.map(|text| if is_real_etcd { known_lines(&text, tests) } else { text });
             text.and_then(|text| parse(&text, tests, needs_reason)).map_err(|error| format!("{MODULE}/{file}: {error}"))
         };
         Ok(Lists {
@@ -29,6 +31,10 @@ impl Lists {
             ci: read("ci.txt", false)?.into_keys().collect(),
         })
     }
+}
+
+fn known_lines(text: &str, tests: &[Test]) -> String {
+    text.split_inclusive('\n').filter(|line| parse(line, tests, false).is_ok()).collect()
 }
 
 /// Returns the listed tests, each with the full name of a subtest if its line names one.
@@ -64,6 +70,11 @@ mod tests {
         let [a, ab] = tests();
         let listed = parse("# Comment\n\ne2e TestAB  Reads bbolt.\ne2e TestA/sub  Reads the WAL.\n", &tests(), true);
         assert_eq!(listed, Ok([(a, Some("TestA/sub".to_owned())), (ab, None)].into()));
+    }
+
+    #[test]
+    fn lines_for_missing_tests_can_be_dropped() {
+        assert_eq!(known_lines("e2e TestGone\ne2e TestA\n", &tests()), "e2e TestA\n");
     }
 
     #[test]
