@@ -30,6 +30,9 @@ const FORCE_ROUNDS: u32 = 3;
 const CUT_OFF_ROUNDS: u32 = 3;
 /// For this long, a member without its data directory assumes that a majority without a leader is electing one.
 const ELECTION_GRACE: Duration = Duration::from_secs(3);
+/// For this long, it also keeps its copy of the data. The others may have lost their directories at the same moment,
+/// and each checks its own only once a second.
+pub(crate) const LOSS_GRACE: Duration = Duration::from_secs(3);
 
 pub(crate) struct Review {
     pub(crate) verdict: Verdict,
@@ -128,7 +131,7 @@ fn lacks_running_voter(node: &NodeHandle) -> bool {
 
 fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdicts: &mpsc::SyncSender<Review>) {
     let (mut round, mut outsiders_at, mut explain_at) = (0, Instant::now(), Instant::now() + EXPLAIN_DELAY);
-    let (mut force_rounds, mut omitted) = (0, Vec::new());
+    let (mut force_rounds, mut omitted, mut lost_at) = (0, Vec::new(), None);
     while !node.has_ended() {
         let is_in_doubt = !has_leader(&node.published()) || node.is_removed() || node.published().log_failed;
         if !is_in_doubt {
@@ -145,6 +148,7 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
                 targets.retain(|url| !own.members.is_empty() && !own.lists(std::slice::from_ref(url)));
             }
             let (asked, was_forcing) = (targets.len(), own.is_forcing);
+            let has_waited = own.is_lost && lost_at.get_or_insert_with(Instant::now).elapsed() >= LOSS_GRACE;
             let survey = survey_with_leader(targets, round, own.needs_replacement);
             let is_inconclusive = own.members.len() == 1 && survey.reports().count() < asked;
             if is_inconclusive && round < EARLY_ROUNDS {
@@ -160,7 +164,11 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
             force_rounds = if force == ForceRequest::Apply { force_rounds + 1 } else { 0 };
             let force = if (1..FORCE_ROUNDS).contains(&force_rounds) { ForceRequest::Wait } else { force };
             let verdict = review(&own, urls, &survey);
-            let is_withheld = verdict == Verdict::Stay && is_inconclusive && round <= WITHHELD_ROUNDS;
+            let is_withheld = match verdict {
+                Verdict::Stay => is_inconclusive && round <= WITHHELD_ROUNDS,
+                Verdict::SetAside => own.is_lost && !has_waited,
+                Verdict::Foreign(_) => false,
+            };
             let needs_replacement = own.needs_replacement;
             if !is_withheld && verdicts.send(Review { verdict, needs_replacement, force }).is_err() {
                 return;

@@ -9,9 +9,12 @@ use cetera_net::clock;
 use cetera_node::Published;
 use cetera_node::conditions::{Condition, Conditions};
 
+use crate::auto::monitor::LOSS_GRACE;
+
 /// Leaves time for the member to attribute the failure to a full disk or a new mount, from which it recovers by itself.
 const DIAGNOSIS_DELAY: Duration = Duration::from_secs(1);
-/// With `auto`, a cluster that has a quorum replaces a lost directory within this many election timeouts.
+/// With `auto`, a cluster that has a quorum replaces a lost directory within this many election timeouts after
+/// [`LOSS_GRACE`].
 const REPLACEMENT_ELECTIONS: u32 = 30;
 
 const LOG_FAILED: &str = "the write-ahead log has failed, and the member accepts no writes; check the disk, then shut \
@@ -28,7 +31,7 @@ pub(super) struct Outage {
 
 impl Outage {
     pub(super) fn new(config: &Config) -> Outage {
-        let delay = Duration::from_millis(config.election_ms) * REPLACEMENT_ELECTIONS;
+        let delay = Duration::from_millis(config.election_ms) * REPLACEMENT_ELECTIONS + LOSS_GRACE;
         Outage { replacement_delay: config.is_auto().then_some(delay), since: None, is_reported: false }
     }
 

@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use cetera_testbed::cluster::settle;
 use cetera_testbed::shell::succeed;
@@ -185,8 +186,10 @@ fn writes_fail_over_from_a_member_that_has_lost_its_directory() {
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_member_whose_directory_is_deleted_or_reverted_is_replaced() {
     let site = Site::new(3).bootstrap();
+    let began = Instant::now();
     fs::remove_dir_all(site.hosts[0].data_dir()).expect("the data directory exists");
     site.hosts[0].await_log("replacing it");
+    assert!(began.elapsed() >= Duration::from_secs(3), "the others need time to notice a loss of their own");
     site.await_full_strength();
 
     let old = site.snapshot_volume(1);
