@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cetera_config::Config;
+use cetera_config::wal_dir::WAL;
 use cetera_log as log;
 use cetera_node::recovery::ownership;
 use cetera_storage::vfs::{RealVfs, Vfs};
@@ -16,7 +17,6 @@ use rustix::io::Errno;
 
 use super::Restart;
 
-const WAL_DIR: &str = "member/wal";
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -78,12 +78,12 @@ impl Attempts {
 }
 
 fn wal_dir(config: &Config) -> PathBuf {
-    config.wal_dir.clone().unwrap_or_else(|| config.data_dir.join(WAL_DIR))
+    config.wal_dir.clone().unwrap_or_else(|| config.data_dir.join(WAL))
 }
 
 /// Returns whether the data directory holds a member whose first start was completed.
 fn has_member(config: &Config) -> bool {
-    Wal::exists(&RealVfs, &config.data_dir.join(WAL_DIR)).unwrap_or(false)
+    Wal::exists(&RealVfs, &config.data_dir.join(WAL)).unwrap_or(false)
         && ownership::had_log(&RealVfs, &config.data_dir).unwrap_or(false)
 }
 
