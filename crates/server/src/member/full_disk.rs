@@ -20,7 +20,7 @@ use super::Restart;
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// The attempts that one start of a member takes.
+/// Tracks repeated attempts to start a member.
 #[derive(Default)]
 pub(crate) struct Attempts {
     /// When the current attempt began, if it found an existing member.
@@ -87,7 +87,8 @@ fn has_member(config: &Config) -> bool {
         && ownership::had_log(&RealVfs, &config.data_dir).unwrap_or(false)
 }
 
-/// Startup reports its errors as text. A log that fails while it is opened could not erase a write that did not fit.
+/// Returns whether a startup error is due to a full disk. While a log is being opened, `Failed` means that a write did
+/// not fit and could not be erased.
 fn names_full_disk(error: &str) -> bool {
     let of_system = [Errno::NOSPC, Errno::DQUOT].map(|errno| io::Error::from(errno).to_string());
     let of_log = [WalError::NoSpace, WalError::Failed].map(|cause| cause.to_string());
