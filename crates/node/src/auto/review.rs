@@ -89,13 +89,17 @@ pub fn is_rival(own: &Report, urls: &[String], peer: &Report) -> bool {
 }
 
 /// Returns whether most voters follow `leader` with sound data, not counting `own`.
+///
+/// They may have lost their directories too, and not noticed yet. Only what they have applied could then be saved, so one
+/// of them must have applied as much as a member that has lost its own.
 fn has_quorum_without(own: &Report, leader: &Report, survey: &Survey) -> bool {
-    let is_sound = |voter: &&Listed| {
-        let report = survey.of(&voter.peer_urls).ok().filter(|it| it.member_id == voter.id && it.shares_history(own));
-        voter.id != own.member_id && report.is_some_and(|it| it.leader == leader.member_id && !it.needs_replacement)
-    };
     let voters = leader.members.iter().filter(|it| !it.is_learner);
-    2 * voters.clone().filter(is_sound).count() > voters.count()
+    let sound = voters.clone().filter(|voter| voter.id != own.member_id).filter_map(|voter| {
+        let report = survey.of(&voter.peer_urls).ok().filter(|it| it.member_id == voter.id && it.shares_history(own));
+        report.filter(|it| it.leader == leader.member_id && !it.needs_replacement)
+    });
+    let is_last_copy = own.is_lost && !own.is_fenced && sound.clone().all(|it| it.revision < own.revision);
+    2 * sound.count() > voters.count() && !is_last_copy
 }
 
 /// Returns whether most of the voters that `member` lists are running with data of its history.

@@ -335,6 +335,18 @@ fn only_the_own_cluster_sets_data_aside() {
 }
 
 #[test]
+fn a_member_without_its_directory_keeps_the_newest_copy() {
+    let own = Report { is_lost: true, needs_replacement: true, revision: 9, ..report(3, 0) };
+    let verdict = |own: &Report, revisions: [i64; 2]| {
+        let others = [1, 2].map(|id| Report { revision: revisions[id as usize - 1], ..report(id, 1) });
+        review(own, &own.peer_urls, &survey(&others))
+    };
+    assert_eq!(verdict(&own, [8, 8]), Verdict::Stay);
+    assert_eq!(verdict(&own, [9, 8]), Verdict::SetAside);
+    assert_eq!(verdict(&Report { is_fenced: true, ..own }, [8, 8]), Verdict::SetAside, "its revision may be wrong");
+}
+
+#[test]
 fn a_member_is_ready_once_the_cluster_can_lose_another() {
     // The third column says whether the leader is in contact with the members that this one cannot reach.
     for (others, connected, are_active, is_auto, waited_ms, expected) in [
