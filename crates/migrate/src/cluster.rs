@@ -132,7 +132,8 @@ impl Cluster {
 
     /// Measures how far each member is from the highest commit index that the survey saw.
     async fn measure_lag(&mut self) {
-        let included = self.members.iter().filter(|member| member.exclusion.is_none());
+        // A member without its directory no longer learns of commits.
+        let included = self.members.iter().filter(|member| member.exclusion.is_none() && !member.has_lost_directory());
         let Some(committed) =
             included.filter_map(|member| member.status.as_ref()).map(|status| status.raft_index).max()
         else {

@@ -104,7 +104,13 @@ impl Member {
             role: role.or(listed.is_learner.then_some(Role::Learner)),
             ..Member::default()
         };
-        reports.iter().flat_map(|report| &report.members).filter(|m| m.id == listed.id).for_each(|m| member.merge(m));
+        for report in reports {
+            let role = member.role;
+            report.members.iter().filter(|m| m.id == listed.id).for_each(|m| member.merge(m));
+            if is_from_lost_directory(report) {
+                member.role = role;
+            }
+        }
         member
     }
 
@@ -156,7 +162,7 @@ impl Member {
     }
 
     pub(super) fn has_lost_directory(&self) -> bool {
-        self.errors().any(|error| Condition::DirectoryLost.row().error == Some(error))
+        self.errors().any(|error| is_directory_loss(error))
     }
 
     /// Returns whether the member is reachable and in service.
@@ -234,6 +240,16 @@ impl Member {
             Hash::NotCompared | Hash::Failed(_) | Hash::Denied => "not_compared",
         }
     }
+}
+
+fn is_directory_loss(error: &str) -> bool {
+    Condition::DirectoryLost.row().error == Some(error)
+}
+
+/// Returns whether the author of a report has lost its data directory, and so no longer knows who leads.
+fn is_from_lost_directory(report: &MigrationStatusResponse) -> bool {
+    let author = report.header.as_ref().and_then(|header| report.members.iter().find(|m| m.id == header.member_id));
+    author.is_some_and(|author| author.errors.iter().any(|error| is_directory_loss(error)))
 }
 
 fn role(is_learner: bool, is_leader: bool) -> Role {

@@ -129,6 +129,22 @@ fn a_stale_voter_still_counts_toward_the_quorum() {
 }
 
 #[test]
+fn roles_do_not_come_from_a_member_without_its_directory() {
+    let errors = vec!["etcdserver: unhealthy cluster: the data directory is lost".to_owned()];
+    let report = |member_id, is_leader| MigrationStatusResponse {
+        header: Some(pb::ResponseHeader { member_id, ..Default::default() }),
+        members: vec![
+            MigrationMember { id: 1, reachable: true, errors: errors.clone(), ..Default::default() },
+            MigrationMember { id: 2, reachable: true, is_leader, ..Default::default() },
+        ],
+        ..Default::default()
+    };
+    let role = |reports: &[_]| Member::new(&pb::Member { id: 2, ..Default::default() }, None, None, reports).role;
+    assert_eq!(role(&[report(1, false)]), None);
+    assert_eq!(role(&[report(1, false), report(3, true)]), Some(Role::Leader));
+}
+
+#[test]
 fn an_error_that_only_a_peer_relays_blocks_with_its_own_remedy() {
     let (mut cluster, mut findings) = (cluster(&[MIGRATING, MIGRATING]), Findings::default());
     let errors = vec!["etcdserver: unhealthy cluster: the write-ahead log has no space".to_owned()];
