@@ -179,7 +179,11 @@ impl Cluster {
             (None, None) if self.unlisted.is_some() => false,
             (None, None) => {
                 let message = format!("Its lag, size and alarms were not checked: {}.", member.error);
-                let remedy = if member.client.is_some() { CREDENTIALS } else { "Add its client URL to --endpoints." };
+                let remedy = match (&member.client, &self.login_error) {
+                    (None, _) => "Add its client URL to --endpoints.",
+                    (Some(_), Some(_)) => "Resolve the failed login.",
+                    (Some(_), None) => CREDENTIALS,
+                };
                 return add(Blocker, "no-status", &message, remedy);
             }
         };

@@ -105,10 +105,15 @@ impl Member {
             ..Member::default()
         };
         for report in reports {
-            let role = member.role;
-            report.members.iter().filter(|m| m.id == listed.id).for_each(|m| member.merge(m));
-            if is_from_lost_directory(report) {
+            let Some(entry) = report.members.iter().find(|m| m.id == listed.id) else { continue };
+            let (role, progress) = (member.role, member.reported_progress);
+            member.merge(entry);
+            // Such an author no longer learns who leads or how far the etcd members are, and so how far behind it is.
+            if let Some(author) = author_without_directory(report) {
                 member.role = role;
+                if entry.id == author || entry.implementation() != reported::Implementation::Cetera {
+                    member.reported_progress = progress;
+                }
             }
         }
         member
@@ -246,10 +251,11 @@ fn is_directory_loss(error: &str) -> bool {
     Condition::DirectoryLost.row().error == Some(error)
 }
 
-/// Returns whether the author of a report has lost its data directory, and so no longer knows who leads.
-fn is_from_lost_directory(report: &MigrationStatusResponse) -> bool {
-    let author = report.header.as_ref().and_then(|header| report.members.iter().find(|m| m.id == header.member_id));
-    author.is_some_and(|author| author.errors.iter().any(|error| is_directory_loss(error)))
+/// Returns the ID of a report's author, if it has lost its data directory.
+fn author_without_directory(report: &MigrationStatusResponse) -> Option<u64> {
+    let id = report.header.as_ref()?.member_id;
+    let author = report.members.iter().find(|m| m.id == id)?;
+    author.errors.iter().any(|error| is_directory_loss(error)).then_some(id)
 }
 
 fn role(is_learner: bool, is_leader: bool) -> Role {

@@ -129,19 +129,23 @@ fn a_stale_voter_still_counts_toward_the_quorum() {
 }
 
 #[test]
-fn roles_do_not_come_from_a_member_without_its_directory() {
+fn roles_and_lag_do_not_come_from_a_member_without_its_directory() {
     let errors = vec!["etcdserver: unhealthy cluster: the data directory is lost".to_owned()];
+    let entry = |id| MigrationMember { id, reachable: true, revision: 5, ..Default::default() };
     let report = |member_id, is_leader| MigrationStatusResponse {
         header: Some(pb::ResponseHeader { member_id, ..Default::default() }),
         members: vec![
-            MigrationMember { id: 1, reachable: true, errors: errors.clone(), ..Default::default() },
-            MigrationMember { id: 2, reachable: true, is_leader, ..Default::default() },
+            MigrationMember { errors: errors.clone(), ..entry(1) },
+            MigrationMember { is_leader, ..entry(2) },
         ],
         ..Default::default()
     };
-    let role = |reports: &[_]| Member::new(&pb::Member { id: 2, ..Default::default() }, None, None, reports).role;
-    assert_eq!(role(&[report(1, false)]), None);
-    assert_eq!(role(&[report(1, false), report(3, true)]), Some(Role::Leader));
+    let known = |id, reports: &[_]| {
+        let member = Member::new(&pb::Member { id, ..Default::default() }, None, None, reports);
+        (member.role, member.reported_progress)
+    };
+    assert_eq!([1, 2].map(|id| known(id, &[report(1, false)])), [(None, None); 2]);
+    assert_eq!(known(2, &[report(1, false), report(3, true)]), (Some(Role::Leader), Some((5, 0))));
 }
 
 #[test]
