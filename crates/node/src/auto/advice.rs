@@ -120,11 +120,9 @@ fn was_restored(voter: &Report, holder: &Report) -> bool {
 fn newest<'a>(holders: &[&'a Report]) -> Option<&'a Report> {
     let intact = holders.iter().filter(|it| it.can_be_forced()).max_by_key(|it| it.rank());
     // A member without its directory can save only what it has applied.
-    let lost = holders.iter().filter(|it| it.is_lost && !it.is_fenced).max_by_key(|it| (it.revision, it.rank()));
-    let is_ahead = |one: &Report, other: &Report| {
-        one.revision > other.revision && (one.last_term, one.last_index) > (other.last_term, other.last_index)
-    };
-    lost.filter(|lost| intact.is_none_or(|intact| is_ahead(lost, intact))).or(intact).copied()
+    let lost = holders.iter().filter(|it| it.is_lost && !it.is_fenced);
+    let lost = lost.max_by_key(|it| (it.revision, it.applied_index, it.rank()));
+    lost.filter(|lost| intact.is_none_or(|intact| lost.has_applied_beyond_log_of(intact))).or(intact).copied()
 }
 
 /// `foreign` is a backup that cannot be compared with the member's log.

@@ -150,6 +150,11 @@ pub struct Report {
     /// Whether it has `--auto-compaction-retention`.
     #[prost(bool, optional, tag = "45")]
     pub has_compaction: Option<bool>,
+    /// The last entry that it has applied. Changes to leases, users and roles do not raise the revision.
+    #[prost(uint64, optional, tag = "46")]
+    pub applied_index: Option<u64>,
+    #[prost(uint64, optional, tag = "47")]
+    pub applied_term: Option<u64>,
     /// The end of the continuous backup, if the process has read it while it had no leader.
     #[prost(message, optional, tag = "70")]
     pub backup: Option<BackupEnd>,
@@ -344,6 +349,22 @@ impl Report {
     /// Returns whether a new cluster can be forced on this member.
     pub(super) fn can_be_forced(&self) -> bool {
         !self.is_fenced && !self.is_lost && self.member(self.member_id).is_some()
+    }
+
+    /// Returns whether this member has applied an entry that `other` has not.
+    pub(super) fn has_applied_more_than(&self, other: &Report) -> bool {
+        let indexes = self.applied_index.zip(other.applied_index);
+        indexes.map_or(self.revision > other.revision, |(own, other)| own > other)
+    }
+
+    /// Returns whether this member has applied an entry that is not in the log of `other`.
+    pub(super) fn has_applied_beyond_log_of(&self, other: &Report) -> bool {
+        let end = (other.last_term, other.last_index);
+        let is_beyond = match self.applied_term.zip(self.applied_index) {
+            Some((term, index)) => (term, index) > end || index > other.last_index,
+            None => (self.last_term, self.last_index) > end,
+        };
+        is_beyond && self.has_applied_more_than(other)
     }
 
     /// Orders the members of one history by how well they would continue it. Every member computes the same order.

@@ -98,7 +98,7 @@ fn has_quorum_without(own: &Report, leader: &Report, survey: &Survey) -> bool {
         let report = survey.of(&voter.peer_urls).ok().filter(|it| it.member_id == voter.id && it.shares_history(own));
         report.filter(|it| it.leader == leader.member_id && !it.needs_replacement)
     });
-    let is_last_copy = own.is_lost && !own.is_fenced && sound.clone().all(|it| it.revision < own.revision);
+    let is_last_copy = own.is_lost && !own.is_fenced && sound.clone().all(|it| own.has_applied_more_than(it));
     2 * sound.count() > voters.count() && !is_last_copy
 }
 

@@ -343,6 +343,9 @@ fn a_member_without_its_directory_keeps_the_newest_copy() {
     };
     assert_eq!(verdict(&own, [8, 8]), Verdict::Stay);
     assert_eq!(verdict(&own, [9, 8]), Verdict::SetAside);
+    let behind = [1, 2].map(|id| Report { revision: 9, applied_index: Some(11), ..report(id, 1) });
+    let ahead = Report { applied_index: Some(12), ..own.clone() };
+    assert_eq!(review(&ahead, &own.peer_urls, &survey(&behind)), Verdict::Stay);
     assert_eq!(verdict(&Report { is_fenced: true, ..own }, [8, 8]), Verdict::SetAside, "its revision may be wrong");
 }
 
@@ -423,6 +426,8 @@ fn the_advice_recommends_the_newest_copy() {
     let lost = |id, last_index| Report { is_lost: true, ..holder(id, last_index) };
     let empty = |backup| Report { has_backup: Some(true), backup, ..request("m3", "http://m3") };
     let end = |term, index| BackupEnd::of(&report(1, 0), term, index, index as i64);
+    // The entries after the fifth have left the revision unchanged.
+    let applied = |index, it: Report| Report { revision: 5, applied_index: Some(index), applied_term: Some(3), ..it };
     let mut with_replica = holder(1, 9);
     with_replica.members.push(Listed { id: replica_id(4), is_learner: true, ..Listed::of(&member(4)) });
     for (one, other, text) in [
@@ -436,6 +441,10 @@ fn the_advice_recommends_the_newest_copy() {
         (lost(1, 9), lost(2, 8), "`etcdctl snapshot save` against m1"),
         (lost(1, 9), holder(2, 8), "`etcdctl snapshot save` against m1"),
         (lost(1, 9), holder(2, 9), "continue from m2"),
+        (applied(9, lost(1, 9)), applied(8, holder(2, 8)), "`etcdctl snapshot save` against m1"),
+        (applied(9, lost(1, 9)), applied(8, Report { last_term: 2, ..holder(2, 20) }), "snapshot save` against m1"),
+        (applied(8, lost(1, 9)), applied(7, lost(2, 9)), "`etcdctl snapshot save` against m1"),
+        (applied(7, lost(1, 9)), applied(6, holder(2, 8)), "continue from m2"),
     ] {
         let advice = advice::recovery_advice(&[&one, &other], &Survey::default());
         assert!(advice.contains(text), "{text}: {advice}");

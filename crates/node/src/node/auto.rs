@@ -68,6 +68,8 @@ impl Node {
             is_migrating: self.state.is_migrating(),
             is_fenced: self.health.is_fenced(),
             revision: self.state.revision(),
+            applied_index: Some(self.state.applied_index()),
+            applied_term: Some(self.state.applied_term()),
             archived_index: end.map_or(0, |end| end.index).max(archived),
             is_stopped: self.stop().is_some(),
             needs_replacement: is_outgrown || self.standing == Standing::Reverted || self.disks.loss.is_some(),
