@@ -276,7 +276,7 @@ impl Member {
         mut ready: impl FnMut(),
         mut observe: impl FnMut(&Member, &Published),
     ) -> Result<Option<i32>, String> {
-        let (mut removed, mut is_published) = (None::<Instant>, false);
+        let (mut removed, mut is_published, mut is_outliving) = (None::<Instant>, false, false);
         let mut fast_forward = FastForward::new(&self.config);
         let creates_root = !self.config.flags.text("root-password-file").is_empty();
         let is_terminal = self.config.log_format == log::Format::Terminal;
@@ -323,7 +323,11 @@ impl Member {
                 return Ok(None);
             }
             fast_forward.poll(node, |member| peers.connected_since_ms(member).is_some());
-            if self.is_removed() {
+            if removed.is_none() && node.outlives_removal() {
+                if !std::mem::replace(&mut is_outliving, true) {
+                    shutdown::log_dropped_without_directory();
+                }
+            } else if self.is_removed() {
                 let since = match removed {
                     Some(since) => since,
                     None => {

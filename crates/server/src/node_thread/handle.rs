@@ -264,7 +264,13 @@ impl NodeHandle {
     }
 
     pub fn is_removed(&self) -> bool {
-        self.0.peers.is_removed()
+        self.0.peers.is_removed() && !self.outlives_removal()
+    }
+
+    /// Returns whether a forced recovery has dropped this member after it lost its data directory. Its open files may
+    /// be the last copy of the newest writes, so it must go on serving snapshots.
+    pub(crate) fn outlives_removal(&self) -> bool {
+        self.0.peers.is_removed_by_force() && self.published().directory_loss.is_some()
     }
 
     /// Returns whether free disk space is below the reserve, so that writes that grow the store must be rejected.

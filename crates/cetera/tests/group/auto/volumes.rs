@@ -265,6 +265,34 @@ fn dropped_members_stay_down_until_one_of_them_is_forced() {
     site.assert_value(forced, "key", "kept");
 }
 
+/// The newer data differs only in a user, so all members have the same revision.
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn the_newest_copy_is_recommended_and_outlives_a_forced_recovery() {
+    let site = with_auth(Site::new(3)).bootstrap();
+    settle(&site.hosts[..3]);
+    site.hosts[2].stop();
+    let newer = &site.hosts[..2];
+    settle(newer);
+    newer[0].ok(&["user", "add", "latest:secret"]);
+    settle(newer);
+    for member in newer {
+        eventually("the deletion", || fs::remove_dir_all(member.data_dir()));
+    }
+    newer.iter().for_each(|member| await_page(member, "/readyz", "DATA DIRECTORY LOST"));
+    site.start(2, &[]);
+    assert_eq!(site.await_status(2, "because it has the newest reachable data"), Some(1));
+
+    site.ask_to_force(2);
+    newer[0].await_log("this member keeps running");
+    let file = site.hosts.dir.path().join("last.db").to_string_lossy().into_owned();
+    retry(&["no leader"], || newer[0].ctl(&["snapshot", "save", &file]));
+    let mut restored = Cluster::new(CETERA, 1, &[]);
+    restored.set_user("root", "secret");
+    restored[0].restore(&mut Cetera.restore(&file));
+    assert!(restored.start_all()[0].await_ready().ok(&["user", "list"]).contains("latest"));
+}
+
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn a_surviving_wal_is_set_aside_only_when_the_member_is_admitted() {
