@@ -243,7 +243,7 @@ pub(crate) fn start_with(
         "joins" = !remotes.is_empty(),
     );
     let mut node = opened.node;
-    node_thread::notices::log_stop(&node.published().history);
+    node_thread::notices::log_stop(&node.published());
     let inquiry = Inquiry::of_newborn(&node, config.has_token());
     if inquiry.is_some() {
         found::compare(config, cluster_id);

@@ -123,10 +123,10 @@ pub(crate) fn log_removed(by_force: bool) {
 /// Explains why a member that a forced recovery has dropped does not exit.
 pub(crate) fn log_dropped_without_directory() {
     log::error!(
-        "another member was started with --force-new-cluster; this member keeps running, because it has lost its data \
-         directory and may have the only copy of newer data",
+        "the cluster continues without this member; this member keeps running, because it has lost its data directory \
+         and may have the only copy of newer data",
         "remedy" = "run `etcdctl snapshot save` against this member before you stop it; then either restore that \
-                    snapshot, or start this member empty and add it to the new cluster"
+                    snapshot, or start this member empty and add it to the cluster"
     );
 }
 

@@ -138,6 +138,27 @@ fn status_finds_a_lost_directory_through_that_member_alone() {
     assert!(blockers.contains(&"directory-lost") && !blockers.contains(&"timeout"), "{report:#}");
 }
 
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn a_member_without_its_directory_outlives_a_recovery_that_etcd_forces() {
+    let mut cluster = Cluster::start(Etcd, 3, &[]);
+    cluster[0].stop();
+    cluster[0].start_as(Cetera);
+    succeed(&cluster[2], &["status", "--wait", "--timeout=60s"]);
+    cluster[2].stop();
+    eventually("a write without that member", || cluster[0].ctl(&["put", "key", "latest"]));
+    cluster[1].kill();
+    until("the directory is deleted", || std::fs::remove_dir_all(cluster[0].data_dir()).is_ok());
+    cluster[0].await_log("the data directory was deleted");
+
+    cluster[2].start_with(&["--force-new-cluster"]);
+    cluster[0].await_log("this member keeps running");
+    let scratch = tempfile::tempdir().expect("a directory");
+    let file = scratch.path().join("last.db");
+    cluster[0].ok(&["snapshot", "save", &file.to_string_lossy()]);
+    assert!(std::fs::read(file).expect("a snapshot").windows(6).any(|bytes| bytes == b"latest"));
+}
+
 /// Such a member applies no login, so it cannot return its own status.
 #[test]
 #[ignore = "needs REAL_ETCD"]

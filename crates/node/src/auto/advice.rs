@@ -158,5 +158,11 @@ pub(super) fn describe_conflict(one: &Report, other: &Report) -> String {
         }
     }
     let names = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
-    Finding::between(Condition::HistoryConflict, &names).text
+    let mut text = Finding::between(Condition::HistoryConflict, &names).text;
+    for name in [one, other].into_iter().filter(|it| it.is_lost).map(Report::label) {
+        text += &format!(
+            " {name} has lost its data directory, so run `etcdctl snapshot save` against it before you stop it."
+        );
+    }
+    text
 }

@@ -441,6 +441,7 @@ fn the_advice_recommends_the_newest_copy() {
         (lost(1, 9), lost(2, 8), "`etcdctl snapshot save` against m1"),
         (lost(1, 9), holder(2, 8), "`etcdctl snapshot save` against m1"),
         (lost(1, 9), holder(2, 9), "continue from m2"),
+        (lost(1, 9), Report { history_id: 6, ..holder(2, 9) }, "m1 has lost its data directory, so run"),
         (applied(9, lost(1, 9)), applied(8, holder(2, 8)), "`etcdctl snapshot save` against m1"),
         (applied(9, lost(1, 9)), applied(8, Report { last_term: 2, ..holder(2, 20) }), "snapshot save` against m1"),
         (applied(8, lost(1, 9)), applied(7, lost(2, 9)), "`etcdctl snapshot save` against m1"),

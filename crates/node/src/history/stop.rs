@@ -23,6 +23,15 @@ pub enum Cause {
 }
 
 impl Stop {
+    /// As [`Stop::remedy`], which would destroy the data of a member that has lost its directory.
+    pub fn remedy_for(&self, is_directory_lost: bool) -> &'static str {
+        if !is_directory_lost {
+            return self.remedy();
+        }
+        "It has lost its data directory, so its open files may be the last copy of this data. Run `etcdctl snapshot \
+         save` against it before you stop it. Then either restore that snapshot, or replace the member."
+    }
+
     /// Says how to continue with either side.
     pub fn remedy(&self) -> &'static str {
         match self.cause {

@@ -85,7 +85,8 @@ impl Node {
         };
         report.backup = end.map(|it| BackupEnd::of(&report, it.epoch.map_or(0, |it| it.term), it.index, it.revision));
         if let Some(stop) = self.stop() {
-            report.add(Finding::new(Condition::Outdated, format!("{} {}", stop.explanation, stop.remedy())));
+            let remedy = stop.remedy_for(report.is_lost);
+            report.add(Finding::new(Condition::Outdated, format!("{} {remedy}", stop.explanation)));
         }
         for condition in Conditions::of(&self.published, self.now_ms).iter().filter(|it| *it != Condition::Outdated) {
             let mut finding = Finding::own(condition);

@@ -267,10 +267,12 @@ impl NodeHandle {
         self.0.peers.is_removed() && !self.outlives_removal()
     }
 
-    /// Returns whether a forced recovery has dropped this member after it lost its data directory. Its open files may
-    /// be the last copy of the newest writes, so it must go on serving snapshots.
+    /// Returns whether a forced recovery may have dropped this member after it lost its data directory. Its open files
+    /// may be the last copy of the newest writes, so it must go on serving snapshots.
     pub(crate) fn outlives_removal(&self) -> bool {
-        self.0.peers.is_removed_by_force() && self.published().directory_loss.is_some()
+        let (peers, published) = (&self.0.peers, self.published());
+        // An etcd member does not say whether it was forced.
+        published.directory_loss.is_some() && (peers.is_removed_by_force() || published.migrating && peers.is_removed())
     }
 
     /// Returns whether free disk space is below the reserve, so that writes that grow the store must be rejected.

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use cetera_log as log;
 use cetera_node::Published;
-use cetera_node::history::HistoryStatus;
 use cetera_node::migration::FENCE_REMEDY;
 use cetera_node::tally::Tally;
 
@@ -59,12 +58,12 @@ pub(super) fn log_changes(before: &Published, now: &Published) {
 }
 
 /// Explains why this member does not serve, if newer data is known to exist.
-pub(crate) fn log_stop(status: &HistoryStatus) {
-    if let Some(stop) = &status.stop {
+pub(crate) fn log_stop(published: &Published) {
+    if let Some(stop) = &published.history.stop {
         log::error!(
             "this member's data is outdated; it keeps the data, but neither serves nor archives it",
             "reason" = stop.explanation,
-            "remedy" = stop.remedy()
+            "remedy" = stop.remedy_for(published.directory_loss.is_some())
         );
     }
 }
@@ -209,8 +208,8 @@ fn log_fence(before: &Published, now: &Published) {
     }
 }
 
-fn log_history(before: &Published, now: &Published) {
-    let (before, now) = (&before.history, &now.history);
+fn log_history(before: &Published, published: &Published) {
+    let (before, now) = (&before.history, &published.history);
     if before.history != now.history {
         log::info!("cluster history decided", "history" = log::Shown(now.history));
     }
@@ -225,7 +224,7 @@ fn log_history(before: &Published, now: &Published) {
         );
     }
     match (before.isolated, now.isolated) {
-        _ if now.stop.is_some() && before.stop != now.stop => log_stop(now),
+        _ if now.stop.is_some() && before.stop != now.stop => log_stop(published),
         (false, true) => log::error!(
             "this member has no quorum within its cluster history; it keeps its data and rejects requests",
             "history" = log::Shown(now.history),

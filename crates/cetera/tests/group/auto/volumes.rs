@@ -285,6 +285,7 @@ fn the_newest_copy_is_recommended_and_outlives_a_forced_recovery() {
 
     site.ask_to_force(2);
     newer[0].await_log("this member keeps running");
+    site.await_status(2, "its open files may be the last copy of this data");
     let file = site.hosts.dir.path().join("last.db").to_string_lossy().into_owned();
     retry(&["no leader"], || newer[0].ctl(&["snapshot", "save", &file]));
     let mut restored = Cluster::new(CETERA, 1, &[]);
