@@ -47,6 +47,10 @@ pub(crate) fn observe(node: &NodeHandle, report: &mut Report) {
     for condition in OF_POD.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         report.add(Finding::own(*condition));
     }
+    if node.outlives_removal() && !report.is_stopped {
+        let text = "It has been removed, and the cluster that removed it may be accepting writes.";
+        report.add(Finding::new(Condition::Removed, text.to_owned()));
+    }
     sample_rejections(node);
     let Observed { unusable, expiring, rejecting } = node.observed().clone();
     if !unusable.is_empty() {

@@ -125,8 +125,8 @@ pub(crate) fn log_dropped_without_directory() {
     log::error!(
         "the cluster continues without this member; this member keeps running, because it has lost its data directory \
          and may have the only copy of newer data",
-        "remedy" = "run `etcdctl snapshot save` against this member before you stop it; then either restore that \
-                    snapshot, or start this member empty and add it to the cluster"
+        "remedy" = "after --force-new-cluster, run `etcdctl snapshot save` against this member before you stop it, and \
+                    restore that snapshot only if the cluster lacks writes that you need; otherwise replace this member"
     );
 }
 

@@ -158,11 +158,18 @@ pub(super) fn describe_conflict(one: &Report, other: &Report) -> String {
         }
     }
     let names = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
-    let mut text = Finding::between(Condition::HistoryConflict, &names).text;
-    for name in [one, other].into_iter().filter(|it| it.is_lost).map(Report::label) {
-        text += &format!(
-            " {name} has lost its data directory, so run `etcdctl snapshot save` against it before you stop it."
-        );
+    Finding::between(Condition::HistoryConflict, &names).text + &last_copy_warning(one) + &last_copy_warning(other)
+}
+
+/// Returns a sentence to append to any advice that may lead to a restart of `member`, if that would destroy its data.
+pub(super) fn last_copy_warning(member: &Report) -> String {
+    if !member.is_lost {
+        return String::new();
     }
-    text
+    format!(
+        " {} has lost its data directory, so run `etcdctl snapshot save` against it before you stop it, unless other \
+         members have its data ({}).",
+        member.label(),
+        member.position()
+    )
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use cetera_proto::etcdserverpb::AlarmType;
 use cetera_rng::member_id::is_automatic;
 
-use super::advice::{NO_QUORUM, describe_conflict, recovery_advice};
+use super::advice::{NO_QUORUM, describe_conflict, last_copy_warning, recovery_advice};
 use super::notices;
 use super::report::{Listed, Phase, Report, Silence, Survey};
 use super::warnings::{Topic, Warning};
@@ -351,9 +351,10 @@ fn describe_outsider(report: &Report, view: &Report, members: &[Listed]) -> Find
     let (condition, text) = match report.phase() {
         Phase::Empty if report.joins != 0 => (Condition::MemberJoining, describe_empty(report)),
         Phase::Empty => (Condition::MemberWaiting, describe_empty(report)),
-        _ if report.shares_history(view) => {
-            (Condition::Removed, Finding::about(Condition::Removed, &report.label(), 0).text)
-        }
+        _ if report.shares_history(view) => (
+            Condition::Removed,
+            Finding::about(Condition::Removed, &report.label(), 0).text + &last_copy_warning(report),
+        ),
         _ => (Condition::HistoryConflict, describe_conflict(report, view)),
     };
     let text = if report.is_stopped { format!("{} needs attention. {}", report.label(), report.problem) } else { text };
