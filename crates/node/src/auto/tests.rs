@@ -455,7 +455,7 @@ fn the_advice_recommends_the_newest_copy() {
 #[test]
 fn the_status_advises_a_snapshot_of_a_removed_member_without_its_directory() {
     let mut own = report(1, 1);
-    own.members.truncate(1);
+    own.members = vec![Listed { is_active: true, is_current: true, ..Listed::of(&member(1)) }];
     let Status { details, .. } = Status::of(&own, &survey(&[Report { is_lost: true, revision: 51, ..report(2, 0) }]));
     assert!(details.iter().any(|it| it.contains("snapshot save") && it.contains("revision 51")), "{details:?}");
 }
