@@ -2,10 +2,11 @@
 
 use cetera_archive::catalog;
 use cetera_archive::restore::Target;
-use cetera_archive::status::FailureCause;
+use cetera_archive::status::{FailureCause, Status};
 use cetera_archive::store::Faults;
 
 use super::machines::{TOKEN, bootstrap_flags, initial_member_id};
+use super::members::published;
 use super::{Cluster, Runbook, SIZES, Snapshot, Step};
 use crate::backup::clocks::DAY_MS;
 use crate::backup::{Backup, Restorer};
@@ -65,15 +66,24 @@ impl Runbook {
     }
 
     fn is_archived(&mut self, machine: usize) -> Result<(), String> {
+        // After an upgrade from a release without histories, only some members may know that the cluster was restored.
+        // Those could join another cluster's archive, but the leader decides, and reports its refusal.
+        let history_of = |machine| published(&self.script, machine).map(|it| it.history.history);
+        let leads = |machine: &usize| published(&self.script, *machine).is_some_and(|it| it.leader == it.member_id);
+        if history_of(machine).is_some_and(|it| it.is_legacy() && it.is_restored())
+            && let Some(leader) = self.cluster.machines.iter().copied().find(leads)
+            && history_of(leader).is_some_and(|it| !it.is_restored())
+            && let Some(status) = self.script.world.hosts[leader].backup_status(&mut self.script.world.core)
+            && self.is_refusal(leader, &status)
+        {
+            return Ok(());
+        }
         let world = &mut self.script.world;
         let status = world.hosts[machine].backup_status(&mut world.core).ok_or(format!("m{machine} is not running"))?;
-        let (history, cluster_id) = (world.core.checks.history_of(machine), self.flags(machine).cluster_id);
+        let history = world.core.checks.history_of(machine);
         let applied = self.script.applied(machine);
-        if status.failure.as_ref().is_some_and(|failure| failure.cause == FailureCause::Foreign) {
-            let timelines = catalog::timelines(&self.backup().store.fork()).expect("timelines are readable");
-            if timelines.iter().all(|(_, timeline)| timeline.cluster_id.0 != cluster_id) {
-                return Ok(());
-            }
+        if self.is_refusal(machine, &status) {
+            return Ok(());
         }
         if status.lag_entries > 0 || !status.head.as_ref().is_some_and(|it| it.restorable && it.mark.index == applied) {
             return Err(format!("m{machine} has applied entry {applied}, and reports {status:?}"));
@@ -81,6 +91,15 @@ impl Runbook {
         let backup = self.backup();
         let checked = backup.check_status(history, &status, true).and_then(|()| backup.check_default(&status));
         checked.map_err(|what| format!("m{machine} {what}"))
+    }
+
+    /// Returns whether a member rightly reports that the archive belongs to another cluster.
+    fn is_refusal(&mut self, machine: usize, status: &Status) -> bool {
+        let cluster_id = self.flags(machine).cluster_id;
+        status.failure.as_ref().is_some_and(|failure| failure.cause == FailureCause::Foreign) && {
+            let timelines = catalog::timelines(&self.backup().store.fork()).expect("timelines are readable");
+            timelines.iter().all(|(_, timeline)| timeline.cluster_id.0 != cluster_id)
+        }
     }
 
     /// Waits for the archive, and returns the cluster's timeline unless the archive belongs to another cluster.
