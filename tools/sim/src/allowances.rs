@@ -83,6 +83,8 @@ allowances! {
     UnseenGap = "unseen-gap" after [SmallVolume, SkippedLog],
     /// Nothing commits while no quorum can log the puts that were already admitted.
     QuorumBlocked = "quorum-blocked" after [VanishedSpace],
+    /// A restarted member that needs a snapshot stays closed while the leader has no room to write one.
+    BlockedSnapshot = "blocked-snapshot" after [VanishedSpace],
     /// A login is a log entry, as in etcd, so a member that cannot follow the log serves only clients that have a
     /// token.
     BlockedLogin = "blocked-login" after [SmallVolume],

@@ -25,7 +25,7 @@ impl Volumes {
         for machine in 0..self.machines {
             let read = pb::RangeRequest { key: "/probe".into(), serializable: true, ..Default::default() };
             if self.script.call_with_retry(machine, &Request::Range(read)).is_err() {
-                if self.excuses_login(machine) {
+                if self.excuses_login(machine) || self.excuses_catching_up(machine) {
                     continue;
                 }
                 let error = ScriptError(format!("m{machine} serves no reads"));
@@ -62,6 +62,19 @@ impl Volumes {
             && self.asks_for_space(machine)
             && (!self.is_current(machine) || self.script.world.hosts[machine].log_lacks(LOGIN_BYTES))
             && self.script.allowances().grant(Allowance::BlockedLogin)
+    }
+
+    /// Returns whether a member that has space cannot start to serve, because its leader says that it has none.
+    fn excuses_catching_up(&mut self, machine: usize) -> bool {
+        let hosts = &self.script.world.hosts;
+        let is_blocked =
+            |at: usize| hosts[at].leads() && self.asks_for_space(at) && self.free_bytes(at) < WAL_SEGMENT_BYTES;
+        self.is_sudden
+            && !hosts[machine].is_serving()
+            && !self.asks_for_space(machine)
+            && self.conditions(machine).contains(Condition::Stale)
+            && (0..self.voters).any(is_blocked)
+            && self.script.allowances().grant(Allowance::BlockedSnapshot)
     }
 
     /// Waits until a quorum has deleted the keys of the abandoned leases.
