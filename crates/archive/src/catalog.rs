@@ -10,6 +10,8 @@ use crate::{Error, Store};
 
 /// A listing may be incomplete, so this many numbers before the last timeline are read even if they are not listed.
 const UNLISTED_MAX: u32 = 32;
+/// The problem of an intact object whose timeline ID differs from that of its timeline.
+pub(crate) const FOREIGN: &str = "it belongs to another cluster or timeline";
 
 /// Returns the numbers that may have a timeline record, in ascending order. The last one has a record.
 pub fn numbers(store: &dyn Store) -> Result<Vec<u32>, Error> {
@@ -100,7 +102,7 @@ pub struct Window {
 impl Catalog {
     pub fn load(store: &dyn Store, number: u32, timeline: Timeline) -> Result<Self, Error> {
         let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
-        let foreign = |path: &str| Error::corrupt(path, "it belongs to another cluster or timeline");
+        let foreign = |path: &str| Error::corrupt(path, FOREIGN);
         let is_owner = succession::is_owner(store, number, &timeline)?;
         // Read the head first, so that the listing includes everything that it describes.
         let last_head = last_head(store, number, 0, true)?;
@@ -149,6 +151,14 @@ impl Catalog {
             stored_ms,
             modified_ms,
             problems,
+        })
+    }
+
+    /// Returns the bases that another timeline wrote under the same number.
+    pub(crate) fn foreign_bases(&self) -> impl Iterator<Item = BaseName> {
+        self.problems.iter().filter_map(|problem| match problem {
+            Error::Corrupt { path, cause } if cause == FOREIGN => Some(BaseName::parse(self.number, path)?.0),
+            _ => None,
         })
     }
 

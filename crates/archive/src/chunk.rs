@@ -88,12 +88,17 @@ pub struct Chunk {
 impl Chunk {
     /// Downloads a chunk of the timeline with this number and ID. This needs no key.
     pub fn read(store: &dyn Store, (timeline, id): (u32, Hex), name: ChunkName) -> Result<Self, Error> {
+        let chunk = Self::download(store, timeline, name)?;
+        if chunk.header.timeline_id != id {
+            return Err(Error::corrupt(&chunk.path, crate::catalog::FOREIGN));
+        }
+        Ok(chunk)
+    }
+
+    fn download(store: &dyn Store, timeline: u32, name: ChunkName) -> Result<Self, Error> {
         let (path, mut data) = (name.path(timeline), Vec::new());
         store.read(&path)?.take(BYTES_MAX).read_to_end(&mut data).map_err(|error| read_error(&path, &error))?;
         let chunk = Self::parse(path, data.into())?;
-        if chunk.header.timeline_id != id {
-            return Err(Error::corrupt(&chunk.path, "it belongs to another cluster or timeline"));
-        }
         if (chunk.header.first, chunk.header.last) != (name.first, name.last) {
             return Err(Error::corrupt(&chunk.path, "its name does not match the entries in it"));
         }
@@ -101,8 +106,13 @@ impl Chunk {
     }
 
     /// Like [`Chunk::read`], but returns `None` if the chunk is missing or damaged.
-    pub fn find(store: &dyn Store, timeline: (u32, Hex), name: ChunkName) -> Result<Option<Self>, Error> {
-        match Self::read(store, timeline, name) {
+    pub fn find(store: &dyn Store, (timeline, id): (u32, Hex), name: ChunkName) -> Result<Option<Self>, Error> {
+        Ok(Self::find_any(store, timeline, name)?.filter(|chunk| chunk.header.timeline_id == id))
+    }
+
+    /// Like [`Chunk::find`], but also returns a chunk of another timeline that had the same number.
+    pub(crate) fn find_any(store: &dyn Store, timeline: u32, name: ChunkName) -> Result<Option<Self>, Error> {
+        match Self::download(store, timeline, name) {
             Err(Error::Corrupt { .. } | Error::Store(StoreError { kind: StoreErrorKind::NotFound, .. })) => Ok(None),
             read => read.map(Some),
         }

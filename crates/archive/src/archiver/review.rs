@@ -105,7 +105,7 @@ impl Archiver {
     }
 
     /// Ends the tenure if one of `chunks` comes from a copy of the cluster that joined the timeline before the two
-    /// diverged. Such a chunk overlaps another or lies past the head.
+    /// diverged, or from a cluster that claimed the same number. Such a chunk overlaps another or lies past the head.
     fn leave_if_forked(&self, checked: &mut Checked, tenure: &Tenure, chunks: &[ChunkName]) -> Result<bool, Error> {
         let Some(end) = self.shared().tenure_in(tenure.run).map(|it| it.head.mark.index) else { return Ok(false) };
         let mut reached = 0;
@@ -116,10 +116,10 @@ impl Archiver {
             if !(overlaps || name.last > end) || checked.own_chunks.contains(name) {
                 continue;
             }
-            let Some(chunk) = Chunk::find(&*self.store, tenure.id(), *name)? else { continue };
+            let Some(chunk) = Chunk::find_any(&*self.store, tenure.number, *name)? else { continue };
             let point = Point::new(name.end(), chunk.header.epoch, None);
             let Some(state) = self.current_state() else { return Ok(false) };
-            if point.contradicts(&state) {
+            if chunk.header.timeline_id != tenure.timeline.id || point.contradicts(&state) {
                 self.leave_to_copy(tenure, &chunk.path);
                 return Ok(true);
             }
@@ -132,8 +132,13 @@ impl Archiver {
         Ok(false)
     }
 
-    /// Ends the tenure if the newest base comes from a copy of the cluster, so that this log does not continue it.
+    /// Ends the tenure if the newest base comes from a copy of the cluster, so that this log does not continue it. So
+    /// does a base past the head from a cluster that claimed the same number, because a restore takes it for a gap.
     fn leave_if_foreign(&self, checked: &Checked, tenure: &Tenure, catalog: &Catalog) -> bool {
+        if let Some(name) = catalog.foreign_bases().find(|name| name.index > tenure.head.mark.index) {
+            self.leave_to_copy(tenure, &name.path(tenure.number, layout::MANIFEST));
+            return true;
+        }
         let is_unknown = |base: &&Base| checked.intact.is_none_or(|(name, _)| name != base.name);
         let Some(Base { name, manifest }) = catalog.bases.last().filter(is_unknown) else { return false };
         let point = Point::new(manifest.mark, manifest.epoch, None);

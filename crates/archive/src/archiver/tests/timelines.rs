@@ -191,6 +191,29 @@ fn a_store_that_ignores_conditions_is_reported_once() {
     assert_eq!(world.warnings(1).iter().filter(|warning| warning.contains("ignores conditional writes")).count(), 1);
 }
 
+/// A store that ignores conditions lets a cluster replace the record of a timeline that another has begun to fill.
+#[test]
+fn objects_of_a_replaced_timeline_past_the_head_start_a_new_one() {
+    for is_base in [false, true] {
+        let world = World::running(Options::default());
+        let (catalog, timeline_id) = (world.catalog(), records::Hex(1));
+        let (path, data) = if is_base {
+            let base = &catalog.bases[0];
+            let manifest = records::Manifest { timeline_id, ..base.manifest.clone() };
+            (layout::BaseName { index: 900, ..base.name }.path(1, layout::MANIFEST), records::encode(&manifest))
+        } else {
+            let header = crate::chunk::Header { timeline_id, first: 900, last: 900, ..Default::default() };
+            let name = layout::ChunkName { first: 900, last: 900, ..catalog.chunks[0].0 };
+            (name.path(1), crate::chunk::encode(None, &mut |_| Ok(header.clone())).unwrap().1)
+        };
+        world.store.put(&path, data).unwrap();
+        world.step(3_600_000);
+        world.settle();
+        assert_eq!(world.archiver(1).status().timeline, Some(2), "{path}");
+        assert!(world.warnings(1).iter().any(|warning| warning.contains(&path)));
+    }
+}
+
 #[test]
 fn a_lost_record_leads_to_a_new_timeline_and_is_reported_as_a_gap() {
     // The number of a timeline whose objects remain is skipped.
