@@ -132,7 +132,7 @@ impl Cluster {
 
     /// Measures how far each member is from the highest commit index that the survey saw.
     async fn measure_lag(&mut self) {
-        // A member without its directory no longer learns of commits.
+        // The commit index of a member without its directory is stale.
         let included = self.members.iter().filter(|member| member.exclusion.is_none() && !member.has_lost_directory());
         let Some(committed) =
             included.filter_map(|member| member.status.as_ref()).map(|status| status.raft_index).max()

@@ -132,8 +132,8 @@ impl Archiver {
         Ok(false)
     }
 
-    /// Ends the tenure if the newest base comes from a copy of the cluster, so that this log does not continue it. So
-    /// does a base past the head from a cluster that claimed the same number, because a restore takes it for a gap.
+    /// Ends the tenure if the newest base comes from a copy of the cluster, so that this log does not continue it.
+    /// Also ends it if a base past the head has another timeline's ID, because a restore would report a gap there.
     fn leave_if_foreign(&self, checked: &Checked, tenure: &Tenure, catalog: &Catalog) -> bool {
         if let Some(name) = catalog.foreign_bases().find(|name| name.index > tenure.head.mark.index) {
             self.leave_to_copy(tenure, &name.path(tenure.number, layout::MANIFEST));

@@ -108,7 +108,7 @@ impl Member {
             let Some(entry) = report.members.iter().find(|m| m.id == listed.id) else { continue };
             let (role, progress) = (member.role, member.reported_progress);
             member.merge(entry);
-            // Such an author no longer learns who leads or how far the etcd members are, and so how far behind it is.
+            // A member without its directory reports stale roles, and stale progress for itself and for etcd members.
             if let Some(author) = author_without_directory(report) {
                 member.role = role;
                 if entry.id == author || entry.implementation() != reported::Implementation::Cetera {

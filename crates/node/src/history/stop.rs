@@ -23,7 +23,7 @@ pub enum Cause {
 }
 
 impl Stop {
-    /// As [`Stop::remedy`], which would destroy the data of a member that has lost its directory.
+    /// Returns [`Stop::remedy`], or a remedy that saves the data first if the member has lost its directory.
     pub fn remedy_for(&self, is_directory_lost: bool) -> &'static str {
         if !is_directory_lost {
             return self.remedy();
