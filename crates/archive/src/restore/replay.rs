@@ -202,6 +202,10 @@ impl<'a> Replay<'a> {
         // A base may have been taken between two of the chunk's marks.
         let marked = self.marks.range(..=name.last).map(|(index, _)| *index).chain([self.passed.index]);
         self.coarse.extend(marked.filter(|index| *index >= name.first && chunk.header.is_coarse_at(*index)));
+        // If the previous chunk ended without a mark, another member may have written this one. Its first mark then
+        // says nothing about those entries.
+        let first = self.marks.keys().next().filter(|index| **index <= name.last);
+        self.coarse.extend(first.filter(|_| self.state.applied_index() > self.passed.index));
         self.may_be_forked |= chunk.header.epoch.is_none();
         loop {
             let applied = self.state.applied_index();
