@@ -155,7 +155,7 @@ impl Archiver {
         shared.forked = tenure.number;
         shared.warn(format!(
             "{path} has entries that this cluster does not have, so its timeline ends; a copy of this cluster may be \
-             using the same --backup-url"
+             using the same --backup-url, or another cluster may have used it"
         ));
     }
 

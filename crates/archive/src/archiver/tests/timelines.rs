@@ -5,6 +5,7 @@ use cetera_node::history::History;
 use super::*;
 use crate::layout;
 use crate::records::{self, Cause, Head};
+use crate::restore;
 use crate::store::Faults;
 
 /// Starts another cluster on a copy of the world's archive.
@@ -211,6 +212,12 @@ fn objects_of_a_replaced_timeline_past_the_head_start_a_new_one() {
         world.settle();
         assert_eq!(world.archiver(1).status().timeline, Some(2), "{path}");
         assert!(world.warnings(1).iter().any(|warning| warning.contains(&path)));
+        let is_contested = || world.archiver(1).status().head.unwrap().contested;
+        let latest = || restore::latest(&restore::Archive::load(&world.store).unwrap()).map(|end| end.index);
+        assert_eq!(is_contested(), latest().is_err(), "{path}");
+        world.step(3_600_000);
+        world.settle();
+        assert_eq!((is_contested(), latest().unwrap()), (false, world.cluster.index()), "{path}");
     }
 }
 
