@@ -64,11 +64,16 @@ impl Volumes {
             && self.script.allowances().grant(Allowance::BlockedLogin)
     }
 
-    /// Returns whether a member that has space cannot start to serve, because its leader says that it has none.
+    /// Returns whether a member that has space cannot start to serve, because its leader has none for a snapshot.
     fn excuses_catching_up(&mut self, machine: usize) -> bool {
         let hosts = &self.script.world.hosts;
-        let is_blocked =
-            |at: usize| hosts[at].leads() && self.asks_for_space(at) && self.free_bytes(at) < WAL_SEGMENT_BYTES;
+        let Some(next) = hosts[machine].node().map(|node| node.published().logged_index + 1) else { return false };
+        let is_blocked = |at: usize| {
+            hosts[at].leads()
+                && hosts[at].node().is_some_and(|leader| leader.log_entry(next).is_none())
+                && self.asks_for_space(at)
+                && self.free_bytes(at) < WAL_SEGMENT_BYTES
+        };
         self.is_sudden
             && !hosts[machine].is_serving()
             && !self.asks_for_space(machine)
