@@ -153,6 +153,11 @@ fn a_member_without_its_directory_outlives_a_recovery_that_etcd_forces() {
 
     cluster[2].start_with(&["--force-new-cluster"]);
     cluster[0].await_log("this member keeps running");
+    let endpoint = cluster[0].launch.address().to_string();
+    until("the status reports the removal", || {
+        let status = Command::new(Cetera.program()).args(["status", "--endpoints", &endpoint]).output();
+        String::from_utf8_lossy(&status.expect("the binary runs").stdout).contains("It has been removed")
+    });
     let scratch = tempfile::tempdir().expect("a directory");
     let file = scratch.path().join("last.db");
     cluster[0].ok(&["snapshot", "save", &file.to_string_lossy()]);
