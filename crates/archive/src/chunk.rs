@@ -35,6 +35,10 @@ pub struct Header {
     /// running or has thinned its marks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coarse: Vec<u64>,
+    /// The index of the member's next mark, if the chunk ends between two marks and that one is not coarse. Older
+    /// releases omit this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_mark: Option<u64>,
     /// When the member wrote the chunk, by the clock that dated the marks. Older releases omit this.
     pub written_ms: Option<u64>,
     /// The state after entry `last`, if the member had observed it.

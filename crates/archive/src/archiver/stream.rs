@@ -149,6 +149,7 @@ impl Archiver {
             }
         });
         scanned.map_err(io::Error::other)?.transpose()?;
+        let end = samples[..passed].last().filter(|sample| sample.mark.index == last);
         Ok(Header {
             timeline_id,
             first,
@@ -156,7 +157,8 @@ impl Archiver {
             marks: samples[..passed].iter().map(|sample| sample.mark).collect(),
             written_ms: Some(self.source.now_ms()),
             coarse: samples[..passed].iter().filter(|it| it.is_coarse).map(|it| it.mark.index).collect(),
-            hash: samples[..passed].last().filter(|sample| sample.mark.index == last).map(|sample| sample.hash),
+            next_mark: samples.get(passed).filter(|it| end.is_none() && !it.is_coarse).map(|it| it.mark.index),
+            hash: end.map(|sample| sample.hash),
             epoch: self.identify(epoch_of(term, samples), last),
             recipients: self.recipients(),
         })

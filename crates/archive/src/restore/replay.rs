@@ -15,7 +15,7 @@ use super::reader::{Counts, Phase, Reader, is_damage, scratch_error};
 use super::time::Seen;
 use crate::Error;
 use crate::catalog::Catalog;
-use crate::chunk::Chunk;
+use crate::chunk::{Chunk, Header};
 use crate::layout::{self, ChunkName};
 use crate::records::{Hash, Manifest, Mark};
 
@@ -69,6 +69,8 @@ pub(super) struct Replay<'a> {
     marks: BTreeMap<u64, Mark>,
     /// The indexes of the coarse marks among them and `passed`.
     coarse: BTreeSet<u64>,
+    /// The [`Header::next_mark`] that dates all applied entries after `passed`, if there is one.
+    next_mark: Option<u64>,
     passed: Mark,
     /// The passed mark with the highest time.
     highest: Mark,
@@ -114,6 +116,7 @@ impl<'a> Replay<'a> {
             end,
             marks: BTreeMap::new(),
             coarse: BTreeSet::new(),
+            next_mark: None,
             passed: start,
             highest: start,
             matched: start,
@@ -198,14 +201,7 @@ impl<'a> Replay<'a> {
         if mode == Mode::Compare {
             return Ok(ControlFlow::Break(()));
         }
-        self.add_marks(chunk.header.marks.iter().copied());
-        // A base may have been taken between two of the chunk's marks.
-        let marked = self.marks.range(..=name.last).map(|(index, _)| *index).chain([self.passed.index]);
-        self.coarse.extend(marked.filter(|index| *index >= name.first && chunk.header.is_coarse_at(*index)));
-        // If the previous chunk ended without a mark, another member may have written this one. Its first mark then
-        // says nothing about those entries.
-        let first = self.marks.keys().next().filter(|index| **index <= name.last);
-        self.coarse.extend(first.filter(|_| self.state.applied_index() > self.passed.index));
+        self.read_marks(&chunk.header);
         self.may_be_forked |= chunk.header.epoch.is_none();
         loop {
             let applied = self.state.applied_index();
@@ -284,6 +280,25 @@ impl<'a> Replay<'a> {
         let next = self.marks.first_key_value().map(|(_, mark)| *mark).filter(|mark| mark.index <= known);
         visit(&mut self.state, self.passed, next)
             .map_err(|error| Halt { good: is_damage(&error).then_some(self.matched), error })
+    }
+
+    /// Adds the marks of the chunk that is about to be applied, and notes which of them are coarse.
+    fn read_marks(&mut self, header: &Header) {
+        self.add_marks(header.marks.iter().copied());
+        // A base may have been taken between two of the chunk's marks.
+        let marked = self.marks.range(..=header.last).map(|(index, _)| *index).chain([self.passed.index]);
+        self.coarse.extend(marked.filter(|index| *index >= header.first && header.is_coarse_at(*index)));
+
+        // If the previous chunk ended between two marks, only its writer's next mark dates its last entries. Another
+        // member may have written this chunk.
+        let applied = self.state.applied_index();
+        let first = header.marks.iter().map(|mark| mark.index).find(|index| *index > applied);
+        let is_continued = self.next_mark.is_some() && self.next_mark == first.or(header.next_mark);
+        let is_dated = applied == self.passed.index || is_continued;
+        if !is_dated {
+            self.coarse.extend(self.marks.range(..=header.last).next().map(|(index, _)| *index));
+        }
+        self.next_mark = header.next_mark.filter(|_| is_dated || first.is_some());
     }
 
     /// Keeps the earliest mark of each index. Later ones only show that the cluster was idle.

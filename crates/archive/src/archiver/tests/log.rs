@@ -56,6 +56,8 @@ fn chunks_end_at_marks_or_else_by_size() {
     let chunks = world.chunks();
     let hashed: Vec<bool> = chunks[sampled..].iter().map(|chunk| chunk.header.hash.is_some()).collect();
     assert_eq!(hashed, [false, false, true]);
+    let next_marks: Vec<_> = chunks[sampled..].iter().map(|chunk| chunk.header.next_mark).collect();
+    assert_eq!(next_marks, [Some(world.cluster.index()), Some(world.cluster.index()), None]);
     assert!(chunks.iter().all(|chunk| chunk.header.epoch.is_some()));
     assert!(chunks.windows(2).all(|pair| pair[0].header.last + 1 == pair[1].header.first));
 }

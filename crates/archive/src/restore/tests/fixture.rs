@@ -137,6 +137,7 @@ impl Fixture {
             hash: self.samples.get(&last).map(|(_, state)| state.hash.into()),
             epoch: None,
             coarse: Vec::new(),
+            next_mark: self.samples.range(last..).next().map(|(index, _)| *index).filter(|index| *index > last),
             written_ms: Some(self.cluster.now_ms()),
             recipients: self.cipher.as_deref().map(Cipher::recipients).unwrap_or_default(),
         };

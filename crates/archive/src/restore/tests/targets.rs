@@ -330,18 +330,22 @@ fn a_time_between_coarse_marks_needs_a_choice() {
     fixture.assert_fails(Time(START_MS + 5_500), &["were not recorded", "--to-revision 5)", "--to-revision 6)"]);
 }
 
-/// A member that has just joined has no marks for old entries, and the member that continues its chunks cannot tell.
+/// The first chunk ends between two marks, and the member that writes the others has different marks.
 #[test]
 fn a_time_after_entries_without_a_mark_needs_a_choice() {
-    for next_chunk in [12, 14] {
+    for (next_mark, others) in
+        [(None, &[(13, 14)][..]), (None, &[(12, 14)]), (None, &[(13, 13), (14, 14)]), (Some(13), &[(13, 14)])]
+    {
         let (mut fixture, _) = Fixture::with_three_chunks();
         fixture.cluster.put("key", "");
         fixture.cluster.put("key", "");
-        fixture.chunk(12, 13, |_, _| {});
         fixture.cluster.advance(30_000);
         fixture.cluster.put("key", "");
         fixture.mark();
-        fixture.chunk(next_chunk, 14, |_, _| {});
+        fixture.chunk(12, 12, |header, _| header.next_mark = next_mark);
+        for (first, last) in others {
+            fixture.chunk(*first, *last, |_, _| {});
+        }
         fixture.assert_fails(Time(START_MS + 20_000), &["not recorded", "--to-revision 10)", "--to-revision 13)"]);
     }
 }
