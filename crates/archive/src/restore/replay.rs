@@ -175,7 +175,8 @@ impl<'a> Replay<'a> {
         }
         let later: Vec<_> = self.marks.values().copied().collect();
         let next = later.iter().find(|next| next.revision > found.revision);
-        let coarse_next = next.copied().filter(|next| self.coarse.contains(&next.index));
+        let is_coarse = |mark: &&Mark| self.coarse.contains(&mark.index);
+        let coarse_next = next.filter(is_coarse).or(later.iter().take_while(is_coarse).last()).copied();
         Seen { found, highest: self.highest, later, is_coarse: self.coarse.contains(&self.passed.index), coarse_next }
     }
 

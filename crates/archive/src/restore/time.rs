@@ -30,8 +30,9 @@ pub(super) struct Seen {
     pub(super) highest: Mark,
     /// The marks after `found` that have been read.
     pub(super) later: Vec<Mark>,
-    /// Whether `found` is coarse, and the first mark with a later revision if that is coarse.
+    /// Whether `found` is coarse.
     pub(super) is_coarse: bool,
+    /// The first mark with a later revision if that is coarse, or else the last of the coarse marks that follow `found`.
     pub(super) coarse_next: Option<Mark>,
 }
 
@@ -65,7 +66,12 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         for at in (0..later.len()).filter(is_crossing).take(CANDIDATES_MAX) {
             candidates.push(refine(store, plan, later[at], time_ms)?);
         }
-        require_one(plan, time_ms, candidates, "the leader's clock ran backwards")?;
+        require_one(
+            plan,
+            time_ms,
+            candidates,
+            "the leader's clock ran backwards, or members recorded different times",
+        )?;
     }
     let doubt =
         |other: Option<Mark>, cause| require_one(plan, time_ms, [found].into_iter().chain(other).collect(), cause);
@@ -83,8 +89,29 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         doubt(stored.max_by_key(|mark| mark.index), "the leader's clock was behind the store's")?;
     }
     let is_uncertain = seen.is_coarse || time_ms > found.time_ms + PRECISION_MS;
-    let other = seen.coarse_next.filter(|_| is_uncertain);
-    doubt(other, "the exact times of the revisions between these points were not recorded")
+    let Some(next) = seen.coarse_next.filter(|_| is_uncertain) else { return Ok(()) };
+    let candidates = vec![found, next, last_coarse(store, plan, next)?];
+    require_one(plan, time_ms, candidates, "the exact times of the revisions between these points were not recorded")
+}
+
+/// Returns the last of the consecutive coarse marks that begin with `mark`. Its entries may be as old as those of `mark`.
+fn last_coarse(store: &dyn Store, plan: &Plan, mut mark: Mark) -> Result<Mark, Error> {
+    let catalog = plan.catalog;
+    for (name, _) in catalog.chunks.iter().filter(|(name, _)| name.last <= plan.window.to.index) {
+        if name.last <= mark.index {
+            continue;
+        }
+        let Some(Chunk { header, .. }) = Chunk::find(store, (catalog.number, catalog.timeline.id), *name)? else {
+            continue;
+        };
+        for later in &header.marks[header.marks.partition_point(|it| it.index <= mark.index)..] {
+            if !header.coarse.contains(&later.index) {
+                return Ok(mark);
+            }
+            mark = *later;
+        }
+    }
+    Ok(mark)
 }
 
 /// Fails unless all candidates have the same revision.

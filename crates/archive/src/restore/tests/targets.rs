@@ -330,6 +330,19 @@ fn a_time_between_coarse_marks_needs_a_choice() {
     fixture.assert_fails(Time(START_MS + 5_500), &["were not recorded", "--to-revision 5)", "--to-revision 6)"]);
 }
 
+/// A member that catches up dates a whole series of entries too late.
+#[test]
+fn the_choice_includes_the_last_of_consecutive_coarse_marks() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cluster.advance(30_000);
+    fixture.cluster.elect(1);
+    fixture.flush();
+    fixture.puts(3);
+    fixture.chunk(12, 12, |header, _| header.coarse = vec![12]);
+    fixture.chunk(13, 15, |header, _| header.coarse = vec![13, 14]);
+    fixture.assert_fails(Time(START_MS + 20_000), &["not recorded", "--to-revision 10)", "--to-revision 12)"]);
+}
+
 /// The first chunk ends between two marks, and the member that writes the others has different marks.
 #[test]
 fn a_time_after_entries_without_a_mark_needs_a_choice() {
