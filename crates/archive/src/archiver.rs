@@ -210,9 +210,9 @@ impl Archiver {
     /// Returns the published state, after recording a mark for it.
     fn observe(&self) -> Arc<Published> {
         // The clock is read second, so a mark's time is never earlier than its entry was applied.
-        let published = self.source.published();
+        let (published, overdue_ms) = (self.source.published(), self.source.overdue_ms());
         let shared = &mut *self.shared();
-        shared.marks.record(&published, shared.clock);
+        shared.marks.record(&published, overdue_ms, shared.clock);
         published
     }
 

@@ -16,6 +16,11 @@ pub trait Source: Send + Sync {
     /// committed before the call.
     fn confirm(&self) -> bool;
 
+    /// Returns how late the member's regular confirmation that it is current is; see [`Published::freshness`].
+    fn overdue_ms(&self) -> u64 {
+        0
+    }
+
     /// Exports the current state, or returns `None` if the member is fenced or stopping.
     fn export(&self) -> Option<StateExport>;
 

@@ -161,6 +161,9 @@ pub(crate) struct Local {
     pub(crate) wal: Option<WalReader>,
     pub(crate) fenced: bool,
     pub(crate) repairs: u64,
+    pub(crate) overdue_ms: u64,
+    /// How long [`Source::confirm`] takes.
+    pub(crate) confirm_ms: u64,
     pub(crate) confirmed_index: Option<u64>,
     pub(crate) disputed: bool,
     pub(crate) low_on_space: bool,
@@ -263,7 +266,13 @@ impl Source for Member {
     }
 
     fn confirm(&self) -> bool {
-        self.lock().partitioned.is_none()
+        let local = self.lock();
+        self.cluster.advance(local.confirm_ms);
+        local.partitioned.is_none()
+    }
+
+    fn overdue_ms(&self) -> u64 {
+        self.lock().overdue_ms
     }
 
     fn export(&self) -> Option<StateExport> {

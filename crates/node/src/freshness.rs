@@ -38,6 +38,13 @@ impl Freshness {
         Self { until_ms: until_ms.into(), election_ms }
     }
 
+    /// Returns how late the member's next confirmation is. One is due after each election timeout.
+    pub fn overdue_ms(&self, now_ms: u64) -> u64 {
+        let due_ms =
+            self.until_ms.load(Ordering::Relaxed).saturating_sub((limits::STALE_ELECTIONS - 1) * self.election_ms);
+        now_ms.saturating_sub(due_ms)
+    }
+
     pub(crate) fn staleness(&self, no_leader_since_ms: Option<u64>, now_ms: u64) -> Option<Stale> {
         match no_leader_since_ms {
             // An election is in progress until then. A client that reconnects is served once there is a new leader.

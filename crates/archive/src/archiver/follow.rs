@@ -34,13 +34,12 @@ impl Archiver {
         }
         let shared = self.shared();
         let (known, before, now) = (shared.timeline, shared.head.clone(), shared.clock.elapsed_ms);
-        let is_observing = shared.marks.is_observing(shared.clock);
+        let (is_observing, read_at) = (shared.marks.is_observing(shared.clock), shared.clock);
         drop(shared);
-        // After a restart or a partition, only a read shows that this member has caught up.
+        // After a restart, a partition or a lag, only a fast read shows that this member has caught up.
         if !is_observing && published.leader != 0 && self.source.confirm() {
             self.observe();
-            let shared = &mut *self.shared();
-            shared.marks.observe(shared.clock);
+            self.shared().marks.confirm(read_at);
         }
         if follower.file.as_ref().map(|file| file.timeline) != known {
             follower.file = known.map(HeadFile::new);

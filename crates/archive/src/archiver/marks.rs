@@ -56,7 +56,8 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    pub(super) fn record(&mut self, published: &Published, clock: Clock) {
+    /// Samples `published`. For `overdue_ms`, see [`crate::Source::overdue_ms`].
+    pub(super) fn record(&mut self, published: &Published, overdue_ms: u64, clock: Clock) {
         // Another thread may have recorded a later state.
         if published.repairs < self.repairs {
             return;
@@ -67,6 +68,10 @@ impl Marks {
             (self.observed_at, self.recorded_at) = (None, None);
         }
         let (index, leads) = (published.applied_index, published.leader == published.member_id);
+        // A follower that lags applies entries long after they were committed.
+        if !leads && overdue_ms > UNOBSERVED_MS {
+            self.observed_at = None;
+        }
         let sampled = self.samples.back().map_or(self.head, |last| last.mark.index);
         let is_awake = self.recorded_at.replace(clock).is_some_and(|at| clock.ms_since(at) <= UNOBSERVED_MS);
         if index > sampled {
@@ -82,7 +87,7 @@ impl Marks {
         // Until a member has caught up in the current term, it may apply entries that were committed long ago.
         let is_current = published.epoch.is_none_or(|epoch| epoch.term == published.term);
         if published.leader != 0 && !published.fenced && is_current && (leads || self.is_observing(clock)) {
-            self.observe(clock);
+            self.observed_at = Some(clock);
         }
         // The revisions and hashes of a corrupt state must not reach the archive.
         if published.fenced {
@@ -95,9 +100,9 @@ impl Marks {
         self.observed_at.is_some_and(|at| clock.ms_since(at) <= UNOBSERVED_MS)
     }
 
-    /// Notes that the last sample is current.
-    pub(super) fn observe(&mut self, clock: Clock) {
-        self.observed_at = Some(clock);
+    /// Notes that the last sample includes everything that was committed at `read_at`.
+    pub(super) fn confirm(&mut self, read_at: Clock) {
+        self.observed_at = Some(read_at);
     }
 
     /// Drops the samples that the head has reached.

@@ -46,6 +46,10 @@ impl Source for NodeSource {
         matches!(self.node.request(|ticket| Event::Read(vec![ticket]), self.timeout), Some(Reply::Read))
     }
 
+    fn overdue_ms(&self) -> u64 {
+        self.node.published().freshness.overdue_ms(clock::now_ms())
+    }
+
     fn export(&self) -> Option<StateExport> {
         self.request_export(Event::Export)
     }

@@ -105,6 +105,8 @@ pub(crate) struct Shared {
     pub(crate) published: Arc<Published>,
     pub(crate) now_ms: u64,
     pub(crate) true_ms: u64,
+    /// The time on the node's clock.
+    pub(crate) node_ms: u64,
     pub(crate) disk_low: bool,
     pub(crate) retain: Option<u64>,
     pub(crate) evidence: Option<ArchiveEvidence>,
@@ -128,6 +130,11 @@ impl Source for Member {
 
     fn confirm(&self) -> bool {
         matches!(wait(Wait::Read), Some(Some(Reply::Read)))
+    }
+
+    fn overdue_ms(&self) -> u64 {
+        let shared = self.lock();
+        shared.published.freshness.overdue_ms(shared.node_ms)
     }
 
     fn export(&self) -> Option<StateExport> {

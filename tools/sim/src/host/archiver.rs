@@ -63,6 +63,7 @@ impl Archiving {
             published,
             now_ms,
             true_ms: backup.clocks.true_ms(core.now_us),
+            node_ms: 0,
             disk_low: false,
             retain: None,
             evidence: None,
@@ -217,7 +218,7 @@ impl Host {
     }
 
     fn run_archiver<T>(&mut self, core: &mut Core, run: impl FnOnce(&mut Archiving) -> T) -> Option<T> {
-        let name = self.name();
+        let (name, node_ms) = (self.name(), self.now_ms(core));
         let (process, backup) = (self.process.as_mut()?, core.backup.as_ref()?);
         let (true_ms, now_ms) = (backup.clocks.true_ms(core.now_us), backup.clocks.wall_ms(self.index, core.now_us));
         let archiving = process.archiving.as_mut()?;
@@ -225,8 +226,16 @@ impl Host {
         if archiving.term.0 != published.term {
             archiving.term = (published.term, true_ms);
         }
-        *archiving.member.lock() =
-            Shared { published, now_ms, true_ms, disk_low, retain: None, evidence: None, has_progressed: false };
+        *archiving.member.lock() = Shared {
+            published,
+            now_ms,
+            true_ms,
+            node_ms,
+            disk_low,
+            retain: None,
+            evidence: None,
+            has_progressed: false,
+        };
         backup.store.set_now_ms(true_ms);
         let (result, stops_outdated) = (run(archiving), backup.stops_outdated);
         for notice in archiving.archiver.take_notices() {

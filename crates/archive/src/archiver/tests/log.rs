@@ -347,6 +347,25 @@ fn a_restarted_member_dates_only_the_entries_that_it_saw_being_written() {
 }
 
 #[test]
+fn a_follower_that_lags_does_not_date_its_entries() {
+    // The member's confirmation is late, and then a read takes this long.
+    for (overdue_ms, confirm_ms, coarse) in [(0, 0, 0), (600, 0, 1), (600, 600, 2)] {
+        let world = World::running(Options::default());
+        world.archiver(2).sync();
+        world.member(2).lock().overdue_ms = overdue_ms;
+        world.write(1);
+        world.archiver(2).sample();
+        world.member(2).lock().overdue_ms = 0;
+        world.member(2).lock().confirm_ms = confirm_ms;
+        world.archiver(2).sync();
+        world.write(1);
+        world.archiver(2).flush().unwrap();
+        let header = world.chunks().pop().unwrap().header;
+        assert_eq!((header.marks.len(), header.coarse.len()), (2, coarse));
+    }
+}
+
+#[test]
 fn writes_around_a_suspension_have_a_coarse_mark() {
     for (suspended_ms, coarse) in [(0, 0), (3_600_000, 1)] {
         let world = World::running(Options::default());
