@@ -32,7 +32,7 @@ pub(super) struct Seen {
     pub(super) later: Vec<Mark>,
     /// Whether `found` is coarse.
     pub(super) is_coarse: bool,
-    /// The first mark with a later revision if that is coarse, or else the last of the coarse marks that follow `found`.
+    /// The first mark with a later revision if that is coarse, or else the last of the coarse marks after `found`.
     pub(super) coarse_next: Option<Mark>,
 }
 
@@ -66,12 +66,8 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         for at in (0..later.len()).filter(is_crossing).take(CANDIDATES_MAX) {
             candidates.push(refine(store, plan, later[at], time_ms)?);
         }
-        require_one(
-            plan,
-            time_ms,
-            candidates,
-            "the leader's clock ran backwards, or members recorded different times",
-        )?;
+        let cause = "the leader's clock ran backwards, or members recorded different times";
+        require_one(plan, time_ms, candidates, cause)?;
     }
     let doubt =
         |other: Option<Mark>, cause| require_one(plan, time_ms, [found].into_iter().chain(other).collect(), cause);
@@ -90,12 +86,12 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     }
     let is_uncertain = seen.is_coarse || time_ms > found.time_ms + PRECISION_MS;
     let Some(next) = seen.coarse_next.filter(|_| is_uncertain) else { return Ok(()) };
-    let candidates = vec![found, next, last_coarse(store, plan, next)?];
+    let candidates = vec![found, next, last_possible(store, plan, next, time_ms)?];
     require_one(plan, time_ms, candidates, "the exact times of the revisions between these points were not recorded")
 }
 
-/// Returns the last of the consecutive coarse marks that begin with `mark`. Its entries may be as old as those of `mark`.
-fn last_coarse(store: &dyn Store, plan: &Plan, mut mark: Mark) -> Result<Mark, Error> {
+/// Returns the last mark from `mark` on whose entries may precede `time_ms`. Only an exact mark rules that out.
+fn last_possible(store: &dyn Store, plan: &Plan, mut mark: Mark, time_ms: u64) -> Result<Mark, Error> {
     let catalog = plan.catalog;
     for (name, _) in catalog.chunks.iter().filter(|(name, _)| name.last <= plan.window.to.index) {
         if name.last <= mark.index {
@@ -105,7 +101,7 @@ fn last_coarse(store: &dyn Store, plan: &Plan, mut mark: Mark) -> Result<Mark, E
             continue;
         };
         for later in &header.marks[header.marks.partition_point(|it| it.index <= mark.index)..] {
-            if !header.coarse.contains(&later.index) {
+            if later.time_ms > time_ms && !header.coarse.contains(&later.index) {
                 return Ok(mark);
             }
             mark = *later;

@@ -343,6 +343,18 @@ fn the_choice_includes_the_last_of_consecutive_coarse_marks() {
     fixture.assert_fails(Time(START_MS + 20_000), &["not recorded", "--to-revision 10)", "--to-revision 12)"]);
 }
 
+/// A follower that lags uploads a short chunk when it stops, and the leader's chunk overlaps it.
+#[test]
+fn the_choice_includes_the_exact_marks_after_a_late_one() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.puts(6);
+    fixture.chunk(12, 12, |header, _| {
+        header.marks[0].time_ms += 10_000;
+        header.coarse = vec![12];
+    });
+    fixture.assert_fails(Time(START_MS + 14_500), &["not recorded", "--to-revision 10)", "--to-revision 14)"]);
+}
+
 /// The first chunk ends between two marks, and the member that writes the others has different marks.
 #[test]
 fn a_time_after_entries_without_a_mark_needs_a_choice() {
