@@ -44,8 +44,9 @@ pub(crate) fn as_rustc() -> Option<ExitCode> {
     let rustc = args.next()?;
     let args: Vec<_> = args.collect();
     let krate = args.iter().position(|arg| arg == "--crate-name").and_then(|at| args.get(at + 1));
-    // Build scripts do not link libFuzzer, so they must not be instrumented.
-    let ours = krate.is_some_and(|name| name != "___" && !name.to_string_lossy().starts_with("build_script_"));
+    // Build scripts do not link libFuzzer, so neither they nor their dependencies may be instrumented.
+    let builds = |name: &str| name.starts_with("build_script_") || name == "protobuf_build";
+    let ours = krate.is_some_and(|name| name != "___" && !builds(&name.to_string_lossy()));
     let mut command = Command::new(rustc);
     command.args(args).args(if ours { FLAGS } else { &[] });
     say(&format!("xtask: cannot run rustc: {}\n", command.exec()));
