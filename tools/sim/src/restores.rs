@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cetera_archive::Store;
 use cetera_archive::catalog::{Catalog, Window};
+use cetera_archive::chunk::Chunk;
 use cetera_archive::restore::{Target, verify};
 use cetera_check::history::{History, WatchPayload};
 use cetera_proto::mvccpb::{Event, KeyValue, event::EventType};
@@ -52,7 +54,8 @@ impl World {
         let archive = &restorer.archive;
         let (catalog, earlier) = archive.catalogs.split_last().ok_or("the archive has no timeline")?;
         let allowances = &self.core.checks.allowances;
-        if !earlier.iter().all(|it| needs_log_for_proof(it) && allowances.grant(Allowance::ExtraTimeline)) {
+        let store = restorer.reader().store;
+        if !earlier.iter().all(|it| needs_log_for_proof(store, it) && allowances.grant(Allowance::ExtraTimeline)) {
             return Err(format!("one history has {} timelines", archive.catalogs.len()));
         }
         let windows = catalog.windows();
@@ -101,9 +104,13 @@ impl World {
 
 /// Returns whether a timeline ends after a term's first entry but before its first request. A leader whose log does not
 /// reach back to that entry cannot prove that it continues the timeline, and starts another.
-fn needs_log_for_proof(catalog: &Catalog) -> bool {
-    let end = catalog.head.as_ref().and_then(|head| Some((head.epoch?, head.mark.index)));
-    end.is_some_and(|(epoch, index)| epoch.mark.0 == 0 && index > epoch.first_index)
+fn needs_log_for_proof(store: &dyn Store, catalog: &Catalog) -> bool {
+    let head = catalog.head.as_ref().map(|head| (head.epoch, head.mark.index));
+    // A follower uploads chunks without advancing the head.
+    let last = catalog.chunks.iter().map(|(name, _)| *name).max_by_key(|name| name.last);
+    let chunk = last.and_then(|name| Chunk::read(store, (catalog.number, catalog.timeline.id), name).ok());
+    let end = chunk.map(|it| (it.header.epoch, it.header.last)).into_iter().chain(head).max_by_key(|(_, index)| *index);
+    end.is_some_and(|(epoch, index)| epoch.is_some_and(|epoch| epoch.mark.0 == 0 && index > epoch.first_index))
 }
 
 /// Returns the first and the last recorded revision of each window, some random ones, and a random time.
