@@ -49,7 +49,7 @@ pub(super) struct Marks {
     overdue: Option<(u64, u64)>,
     /// When the member was last known to have a sound, current state.
     observed_at: Option<Clock>,
-    /// When [`Marks::record`] was last called.
+    /// When [`Marks::record`] was last called, unless the member lagged then.
     recorded_at: Option<Clock>,
     /// The member's repairs before the samples.
     repairs: u64,
@@ -68,12 +68,12 @@ impl Marks {
             (self.observed_at, self.recorded_at) = (None, None);
         }
         let (index, leads) = (published.applied_index, published.leader == published.member_id);
-        // A follower that lags applies entries long after they were committed.
-        if !leads && overdue_ms > UNOBSERVED_MS {
-            self.observed_at = None;
-        }
+        // A member that lags applies entries long after they were committed. That includes a leader whose disk hangs.
+        let lags = overdue_ms > UNOBSERVED_MS;
+        self.observed_at.take_if(|_| lags);
         let sampled = self.samples.back().map_or(self.head, |last| last.mark.index);
-        let is_awake = self.recorded_at.replace(clock).is_some_and(|at| clock.ms_since(at) <= UNOBSERVED_MS);
+        let is_awake = !lags && self.recorded_at.is_some_and(|at| clock.ms_since(at) <= UNOBSERVED_MS);
+        self.recorded_at = (!lags).then_some(clock);
         if index > sampled {
             if self.samples.len() >= SAMPLES_MAX {
                 self.thin_out();
@@ -85,7 +85,7 @@ impl Marks {
             self.samples.push_back(Sample { is_coarse, ..Sample::of(published, clock) });
         }
         // Until a member has caught up in the current term, it may apply entries that were committed long ago.
-        let is_current = published.epoch.is_none_or(|epoch| epoch.term == published.term);
+        let is_current = !lags && published.epoch.is_none_or(|epoch| epoch.term == published.term);
         if published.leader != 0 && !published.fenced && is_current && (leads || self.is_observing(clock)) {
             self.observed_at = Some(clock);
         }

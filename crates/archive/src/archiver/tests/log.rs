@@ -366,6 +366,20 @@ fn a_follower_that_lags_does_not_date_its_entries() {
 }
 
 #[test]
+fn the_first_mark_after_a_leader_has_lagged_is_coarse() {
+    let world = World::running(Options::default());
+    world.member(1).lock().overdue_ms = 600;
+    world.archiver(1).sample();
+    world.member(1).lock().overdue_ms = 0;
+    world.write(1);
+    world.archiver(1).sample();
+    let first = world.cluster.index();
+    world.write(1);
+    world.settle();
+    assert_eq!(world.chunks().last().unwrap().header.coarse, [first]);
+}
+
+#[test]
 fn writes_around_a_suspension_have_a_coarse_mark() {
     for (suspended_ms, coarse) in [(0, 0), (3_600_000, 1)] {
         let world = World::running(Options::default());
