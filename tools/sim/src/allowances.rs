@@ -21,6 +21,8 @@ pub(crate) enum Fault {
     ScarceLog,
     /// A member was added or fell behind, and installed a snapshot, so its log lacks earlier entries.
     SkippedLog,
+    /// A member released log after it had outgrown the limit for the archive, which may be only kilobytes.
+    LogOverflow,
     QuotaExhausted,
     /// Another program or a hidden quota took disk space.
     VanishedSpace,
@@ -80,7 +82,7 @@ allowances! {
     /// A member that is not the only writer of its timeline vouches only for the revision that it reports.
     OutdatedClaim = "outdated-claim" after [SecondHistory, StoreFailure],
     /// The same holds while the timeline ends in a gap, of which a follower learns only at its next poll.
-    UnseenGap = "unseen-gap" after [SmallVolume, SkippedLog],
+    UnseenGap = "unseen-gap" after [SmallVolume, SkippedLog, LogOverflow],
     /// Nothing commits while no quorum can log the puts that were already admitted.
     QuorumBlocked = "quorum-blocked" after [VanishedSpace],
     /// A restarted member that needs a snapshot stays closed while the leader has no room to write one.

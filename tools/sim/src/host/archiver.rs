@@ -13,7 +13,7 @@ use cetera_services::transport::INTERNAL_FRONTEND;
 use cetera_storage::wal::WalReader;
 
 use super::Host;
-use crate::allowances::Allowance;
+use crate::allowances::{Allowance, Fault};
 use crate::backup::ledger::Writer;
 use crate::backup::worker::{Member, Remote, Shared, Wait, Worker};
 use crate::core::{Core, Thread};
@@ -284,8 +284,7 @@ impl Host {
     pub(super) fn check_release(&mut self, index: u64, core: &mut Core) {
         // Retention also yields to free space, which the node may have last measured during a disk fault.
         let may_lack_space = self.may_fail || self.space.was_filled || self.space.is_finite;
-        let (Some(archiving), Some(backup)) = (self.archiving(), core.backup.as_ref().filter(|it| !it.has_timelines))
-        else {
+        let (Some(archiving), Some(backup)) = (self.archiving(), core.backup.as_ref()) else {
             return;
         };
         let wal = &archiving.member.wal;
@@ -295,7 +294,11 @@ impl Host {
         let needed = if archiving.is_positioned { first } else { index };
         // A larger store raises the limit above its minimum, but only once the node has measured it.
         let limit = core.options.following_log_bytes().min(core.options.retention_minimums.following_bytes);
-        if index < first || wal.bytes_from(needed) > backup.log_bytes.min(limit) {
+        let overflows = index >= first && wal.bytes_from(needed) > backup.log_bytes.min(limit);
+        if overflows {
+            core.checks.allowances.injected(Fault::LogOverflow);
+        }
+        if index < first || overflows || backup.has_timelines {
             return;
         }
         // The archive needs no entries before its first base.
