@@ -460,6 +460,10 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         true => Trust::Faulty,
     };
     let (next_log, interrupted) = remove_leftovers(vfs.as_ref(), &data_dir, checkpoint)?;
+    // A crash can undo the removal of the previous checkpoint. On a full disk, no later one may fit to remove it again.
+    if let Some((index, log)) = checkpoint.filter(|_| matches!(trust, Trust::Healthy)) {
+        let _ = checkpoint::remove_superseded(vfs, &checkpoints, index, log);
+    }
     let mut snapshots =
         SnapshotReceiver::new(vfs.clone(), &data_dir, start.log, start.limits, budget, next_log, &interrupted);
     // A sole voter will not receive a snapshot.

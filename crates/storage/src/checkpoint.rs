@@ -342,6 +342,19 @@ pub fn remove_older(vfs: &dyn Vfs, dir: &Path, index: u64, log: u32) -> Result<(
     Ok(())
 }
 
+/// Like [`remove_older`], but only if the checkpoint at `index` has an intact copy. Otherwise, the older ones are its
+/// only backup.
+///
+/// # Errors
+/// A file could not be removed.
+pub fn remove_superseded(vfs: &Arc<dyn Vfs>, dir: &Path, index: u64, log: u32) -> Result<(), CheckpointError> {
+    let has_older = !older(vfs.as_ref(), dir, index, log)?.is_empty();
+    if has_older && check(vfs, &dir.join(copy_name(index, log)), index, log).is_ok() {
+        remove_older(vfs.as_ref(), dir, index, log)?;
+    }
+    Ok(())
+}
+
 /// Returns the names of the checkpoints and copies older than the one at `index` for log directory `log`.
 pub fn older(vfs: &dyn Vfs, dir: &Path, index: u64, log: u32) -> Result<Vec<String>, CheckpointError> {
     let mut names = vfs.list(dir).map_err(io_error(dir))?;

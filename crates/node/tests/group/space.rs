@@ -1,6 +1,9 @@
 //! What the disk gets back.
 
+use cetera_storage::vfs::Vfs as _;
+
 use crate::group::harness::Cluster;
+use crate::group::ownership::files;
 
 /// A single member with 20 keys, written over and over, and compacted.
 fn compacted(mut cluster: Cluster, entries: usize) -> (Cluster, usize) {
@@ -89,4 +92,30 @@ fn replayed_entries_count_toward_the_next_checkpoint() {
         cluster.restart();
     }
     assert!(cluster.hosts[0].report.checkpoint.is_some(), "80 KiB were written");
+}
+
+#[test]
+fn a_start_removes_the_previous_checkpoint_if_the_newest_has_a_copy() {
+    const CHECKPOINTS: &str = "/data/member/checkpoint";
+    for has_copy in [true, false] {
+        let (mut cluster, only) = compacted(Cluster::with_checkpoints(1, 8 << 10), 20);
+        let previous = files(&cluster.hosts[only].vfs, CHECKPOINTS);
+        for _ in 0..20 {
+            cluster.put(only, "key", &"x".repeat(2_000));
+            cluster.settle();
+        }
+        cluster.stop(only);
+        let vfs = cluster.hosts[only].vfs.clone();
+        let newest = files(&vfs, CHECKPOINTS);
+        assert!(previous.len() == 2 && newest.keys().all(|path| !previous.contains_key(path)), "{:?}", newest.keys());
+        for (path, bytes) in &previous {
+            vfs.create(path).unwrap().write_at(&[bytes], 0).unwrap();
+        }
+        if !has_copy {
+            vfs.remove(newest.keys().find(|path| path.to_string_lossy().contains("copy")).unwrap()).unwrap();
+        }
+        cluster.start(only);
+        let left = files(&vfs, CHECKPOINTS);
+        assert_eq!(previous.keys().filter(|path| left.contains_key(*path)).count(), if has_copy { 0 } else { 2 });
+    }
 }
