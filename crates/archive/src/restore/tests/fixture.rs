@@ -28,7 +28,7 @@ pub(super) struct Fixture {
     pub(super) warnings: RefCell<Vec<String>>,
     number: u32,
     /// The sampled states, by index.
-    samples: BTreeMap<u64, (Mark, StateExport)>,
+    pub(super) samples: BTreeMap<u64, (Mark, StateExport)>,
     archived: u64,
 }
 

@@ -348,10 +348,8 @@ fn the_choice_includes_the_last_of_consecutive_coarse_marks() {
 fn the_choice_includes_the_exact_marks_after_a_late_one() {
     let (mut fixture, _) = Fixture::with_three_chunks();
     fixture.puts(6);
-    fixture.chunk(12, 12, |header, _| {
-        header.marks[0].time_ms += 10_000;
-        header.coarse = vec![12];
-    });
+    fixture.samples.get_mut(&12).unwrap().0.time_ms += 4_000;
+    fixture.chunk(12, 12, |header, _| header.coarse = vec![12]);
     fixture.assert_fails(Time(START_MS + 14_500), &["not recorded", "--to-revision 10)", "--to-revision 14)"]);
 }
 
