@@ -261,6 +261,10 @@ impl Group {
             // This member may not campaign, but must still treat the leader as silent so that it grants votes to
             // others. The random part of its timeout starts afterward, because members often finish a sync together.
             self.raw.raft.election_elapsed = self.config.election_ticks;
+            if self.is_held {
+                // The library forgets its leader only by campaigning, which a held member may never do.
+                self.raw.raft.leader_id = raft::INVALID_ID;
+            }
             return;
         }
         self.raw.tick();

@@ -70,7 +70,12 @@ impl Node {
             archived_term: relayed.archived_term,
             archived_index: relayed.archived_index,
             is_starting,
-            is_behind: is_starting && matches!(self.standing, Standing::Behind | Standing::Stopped(_)),
+            is_behind: match self.standing {
+                // Any follower lacks the latest entries at times, so this counts only if no leader supplies them.
+                Standing::Behind => is_starting || self.is_stranded(),
+                Standing::Stopped(_) => is_starting,
+                _ => false,
+            },
             is_verified: self.evidence.is_verified,
             ..self.peers.stamp(to, &self.state)
         };
@@ -140,13 +145,17 @@ impl Node {
     /// Saves a newly decided ID and updates the published status. Must run before the effects of a step are carried out.
     pub(super) fn settle_history(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         self.save_history(effects)?;
-        let patience_ms = limits::ISOLATION_ELECTIONS * self.config.election_ms;
-        let is_stranded = self.leader() == 0 && self.now_ms >= self.leader_since_ms + patience_ms;
         let has_published =
             || self.state.membership().get(self.config.member_id).is_some_and(|own| !own.client_urls.is_empty());
         let is_current = self.leader() != 0 && self.state.applied_term() == self.group.term() && has_published();
         let (stop, awaits_archive) = (self.stop().cloned(), self.evidence.awaits_archive());
-        self.dirty |= self.peers.review((is_stranded, is_current), stop, awaits_archive, self.now_ms);
+        self.dirty |= self.peers.review((self.is_stranded(), is_current), stop, awaits_archive, self.now_ms);
         Ok(())
+    }
+
+    /// Returns whether this member has had no leader for longer than an election may take.
+    fn is_stranded(&self) -> bool {
+        let patience_ms = limits::ISOLATION_ELECTIONS * self.config.election_ms;
+        self.leader() == 0 && self.now_ms >= self.leader_since_ms + patience_ms
     }
 }

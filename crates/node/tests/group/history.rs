@@ -5,13 +5,15 @@ use std::path::Path;
 use cetera_node::Unarchived;
 use cetera_node::event::Event;
 use cetera_node::history::{Conflict, History};
-use cetera_proto::ceterapb::{Epoch, HistoryStamp, PeerMessage};
+use cetera_node::standing::Cause;
+use cetera_proto::ceterapb::{Epoch, HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeAddNode};
+use cetera_proto::raftpb::MessageType;
 use cetera_storage::vfs::{MemoryVfs, Vfs as _, read_file, replace_file};
 
-use crate::group::harness::{Cluster, seconds};
+use crate::group::harness::{Cluster, TICK_MS, seconds};
 
 /// Has each of these members publish itself, as a server does at startup, and writes `key`.
 fn serve(cluster: &mut Cluster, members: &[usize], key: &str) {
@@ -477,4 +479,40 @@ fn wiped_members_stay_empty_beside_a_forced_one_and_cannot_supersede_it() {
     cluster.step(0, vec![Event::Peer(vec![PeerMessage { from: 2, to: 1, history, ..PeerMessage::default() }])]);
     assert!(conflicts(&cluster, 0).contains(&(2, Conflict::Forked)));
     serve(&mut cluster, &[0], "new");
+}
+
+#[test]
+fn a_lagging_follower_forgets_its_reverted_leader_and_both_wait_for_the_newer_data() {
+    let mut cluster = Cluster::new(3);
+    serve(&mut cluster, &[0, 1, 2], "old");
+    let leader = cluster.elect(None);
+    let (current, lagging) = ((leader + 1) % 3, (leader + 2) % 3);
+    let copy = cluster.hosts[leader].vfs.crash(0);
+    cluster.put(leader, "a", "written");
+    cluster.tick(3);
+
+    // The lagging follower learns of the next entry from a heartbeat, but does not receive it.
+    cluster.isolate(lagging, true);
+    cluster.put(leader, "new", "written");
+    cluster.tick(1);
+    cluster.now_ms += TICK_MS;
+    cluster.tick_one(leader);
+    let mut heartbeats = cluster.take_messages(lagging);
+    heartbeats.retain(|it| matches!(&it.body, Some(Body::Raft(it)) if it.r#type() == MessageType::MsgHeartbeat));
+    cluster.step(lagging, vec![Event::Peer(heartbeats)]);
+    cluster.crash(current);
+    cluster.crash(leader);
+    cluster.queue.clear();
+    cluster.isolate(lagging, false);
+
+    cluster.hosts[leader].vfs = copy;
+    cluster.start(leader);
+    cluster.tick(seconds(10));
+    assert_eq!(cluster.published(lagging).leader, 0);
+    assert_eq!(cluster.published(leader).history.stop.as_ref().map(|stop| stop.cause), Some(Cause::Outdated));
+
+    cluster.start(current);
+    cluster.tick(seconds(10));
+    assert!(isolated(&cluster).is_empty());
+    assert!((0..3).all(|at| keys(&cluster, at) == ["a", "old", "new"]));
 }

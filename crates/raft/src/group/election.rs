@@ -85,7 +85,7 @@ impl Group {
         self.barred = barred;
     }
 
-    /// Sets whether this member must not campaign, however long it has no leader.
+    /// Sets whether this member must not campaign, however long it has no leader. It still forgets a silent leader.
     pub fn hold(&mut self, is_held: bool) {
         self.is_held = is_held;
     }
