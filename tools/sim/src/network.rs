@@ -40,7 +40,7 @@ struct Wire {
     blocked_until_us: [u64; 2],
     /// Messages that would arrive by this time were on a connection that was reset.
     lost_until_us: u64,
-    sent_bytes: u64,
+    bulk_bytes: u64,
 }
 
 /// The fate of a message on its connection.
@@ -97,7 +97,7 @@ impl Network {
         let at = from * self.members + to;
         let (faults, wire) = (self.links[at], &mut self.wires[at]);
         let blocked_until_us = &mut wire.blocked_until_us[usize::from(is_bulk)];
-        wire.sent_bytes += bytes as u64;
+        wire.bulk_bytes += if is_bulk { bytes as u64 } else { 0 };
         if now_us < *blocked_until_us {
             Passage::Lost
         } else if faults.bytes_max.is_some_and(|max| bytes > max) {
@@ -133,8 +133,8 @@ impl Network {
         now_us <= self.wires[from * self.members + to].lost_until_us
     }
 
-    pub(crate) fn bytes_sent_to(&self, to: usize) -> u64 {
-        self.wires.iter().skip(to).step_by(self.members).map(|wire| wire.sent_bytes).sum()
+    pub(crate) fn bulk_bytes_sent_to(&self, to: usize) -> u64 {
+        self.wires.iter().skip(to).step_by(self.members).map(|wire| wire.bulk_bytes).sum()
     }
 
     /// Returns the arrival times of a message: none if it is lost, and two if it is duplicated. `once` forbids

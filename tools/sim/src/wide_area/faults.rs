@@ -53,12 +53,14 @@ impl WideArea {
         // A late report of its exit would restart the replication.
         self.script.wait_us(5 * self.delay_max_us);
         self.change_links(member, |link| link.bytes_per_s = Some(bytes_per_s));
-        let (applied, sent) = (self.script.applied(leader), self.script.world.core.network.bytes_sent_to(member));
+        let applied = self.script.applied(leader);
+        // The control connections carry no entries, and their traffic grows with the time that this takes.
+        let sent = self.script.world.core.network.bulk_bytes_sent_to(member);
         let (needed, began_us) = ((VALUES * VALUE_BYTES) as u64, self.script.now_us());
         self.script.start(member);
         let allowed_us = needed * SECOND_US / bytes_per_s * 10 / 8 + SECOND_US + 10 * self.delay_max_us;
         self.work_until("the member has caught up", allowed_us, |run| run.script.applied(member) >= applied)?;
-        let sent = self.script.world.core.network.bytes_sent_to(member) - sent;
+        let sent = self.script.world.core.network.bulk_bytes_sent_to(member) - sent;
         if sent > needed * 12 / 10 {
             return Err(ScriptError(format!("{sent} bytes were sent to deliver {needed}")));
         }
