@@ -53,6 +53,14 @@ pub(crate) enum Finding {
     Undecided,
 }
 
+/// A difference between states that no majority has decided.
+#[derive(Copy, Clone, Debug)]
+struct Dispute {
+    since_ms: u64,
+    /// Where the difference was last seen.
+    index: u64,
+}
+
 /// The health of this member's state, and the reports from its peers.
 #[derive(Debug)]
 pub(crate) struct Health {
@@ -61,8 +69,7 @@ pub(crate) struct Health {
     hit_corruption: bool,
     reports: Reports,
     verified: Verified,
-    /// When states were first found to differ without a majority.
-    undecided_since_ms: Option<u64>,
+    dispute: Option<Dispute>,
     /// The last revision that [`Health::take_checked_compaction`] returned.
     checked_compaction: i64,
     pub(crate) memberships: Memberships,
@@ -75,7 +82,7 @@ impl Health {
             hit_corruption: false,
             reports: Reports::default(),
             verified: Verified::default(),
-            undecided_since_ms: None,
+            dispute: None,
             checked_compaction: 0,
             memberships: Memberships::new(applied_index),
         }
@@ -154,10 +161,14 @@ impl Health {
             return Finding::Faulty;
         }
         match self.reports.compare(member_id, &voters) {
-            Verdict::Equal => self.undecided_since_ms = None,
+            // The difference may only be out of sight, because this member has applied more than the others reported.
+            Verdict::Equal => {
+                self.dispute.take_if(|it| self.reports.resolves(it.index, member_id, &voters, is_running));
+            }
             Verdict::Faulty => return Finding::Faulty,
-            Verdict::Undecided { all_reported } => {
-                let since_ms = *self.undecided_since_ms.get_or_insert(now_ms);
+            Verdict::Undecided { all_reported, index } => {
+                let since_ms = self.dispute.map_or(now_ms, |it| it.since_ms);
+                self.dispute = Some(Dispute { since_ms, index });
                 if all_reported || now_ms >= since_ms + limits::UNDECIDED_MS_MAX {
                     return Finding::Undecided;
                 }
@@ -200,7 +211,7 @@ impl Health {
 
     /// Returns whether states differ without a majority.
     pub(crate) fn is_disputed(&self) -> bool {
-        self.undecided_since_ms.is_some()
+        self.dispute.is_some()
     }
 
     /// Returns the running members whose state has not been confirmed equal for [`limits::UNVERIFIED_MS`].

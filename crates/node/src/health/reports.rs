@@ -40,11 +40,13 @@ struct Sample {
 /// The result of a comparison, from best to worst.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Verdict {
+    /// No difference is visible, which includes having no index in common.
     Equal,
     /// States differ, and no majority agrees.
     Undecided {
         /// Whether all voters have reported.
         all_reported: bool,
+        index: u64,
     },
     /// A majority of voters agrees on a state that differs from this member's.
     Faulty,
@@ -177,6 +179,22 @@ impl Reports {
         theirs.any(|it| it.finished == revision && self.own_states().any(|own| is_equal(own, it)))
     }
 
+    /// Returns whether a difference at `index` has been resolved: a majority of voters, or every running one that is not
+    /// fenced, has had this member's state since then.
+    pub(super) fn resolves(
+        &self,
+        index: u64,
+        member_id: u64,
+        voters: &[u64],
+        is_running: impl Fn(u64) -> bool,
+    ) -> bool {
+        let peers = self.healthy().filter(|member| voters.contains(member));
+        let (agreeing, others): (Vec<u64>, Vec<u64>) =
+            peers.partition(|member| self.confirmation(*member).is_some_and(|it| it.index >= index));
+        agreeing.len() + usize::from(voters.contains(&member_id)) > voters.len() / 2
+            || !others.into_iter().any(is_running)
+    }
+
     /// Compares the full hashes where both members had finished the same compaction, and the outlines everywhere.
     pub(super) fn compare(&self, member_id: u64, voters: &[u64]) -> Verdict {
         // A member without peers never reports, so a comparison is due in each of its steps.
@@ -205,13 +223,13 @@ impl Reports {
             };
             let me = voters.contains(&member_id).then_some(sum);
             let sums: Vec<u64> = others.filter_map(|(_, report)| at_own(report)).chain(me).collect();
-            Some((sum, sums))
+            Some((own.index, sum, sums))
         };
-        let verdict = |own: u64, sums: &[u64]| {
+        let verdict = |index: u64, own: u64, sums: &[u64]| {
             if sums.iter().any(|sum| agree(sums, *sum)) {
                 Verdict::Faulty
             } else if sums.iter().any(|sum| *sum != own) {
-                Verdict::Undecided { all_reported: sums.len() == voters.len() }
+                Verdict::Undecided { all_reported: sums.len() == voters.len(), index }
             } else {
                 Verdict::Equal
             }
@@ -221,8 +239,8 @@ impl Reports {
         states.sort_unstable_by_key(position);
         let comparisons = |same: &[&StateAt]| same.iter().copied().filter_map(compare_at).collect::<Vec<_>>();
         let newest_first = states.chunk_by(|a, b| position(a) == position(b)).map(comparisons);
-        let open = newest_first.take_while(|same| !same.iter().any(|(own, sums)| agree(sums, *own)));
-        open.flatten().map(|(own, sums)| verdict(own, &sums)).max().unwrap_or(Verdict::Equal)
+        let open = newest_first.take_while(|same| !same.iter().any(|(_, own, sums)| agree(sums, *own)));
+        open.flatten().map(|(index, own, sums)| verdict(index, own, &sums)).max().unwrap_or(Verdict::Equal)
     }
 
     fn own_states(&self) -> impl Iterator<Item = &StateAt> {

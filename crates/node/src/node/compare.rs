@@ -25,7 +25,6 @@ impl Node {
         if !due && !self.health.take_has_new_report() {
             return false;
         }
-        self.schedule_repairs();
         self.refresh_migration();
         let is_running = |member| self.contacts.is_recent(member, limits::REPORT_STALE_MS, self.now_ms);
         self.dirty |= self.health.verify(is_running, self.now_ms);
@@ -39,6 +38,7 @@ impl Node {
         self.dirty |= self.published.disputed != self.health.is_disputed();
         match finding {
             Finding::Healthy => {
+                self.schedule_repairs();
                 if let Some(revision) = self.health.take_checked_compaction(self.config.member_id, &self.state) {
                     effects.tally.compaction_checked = Some(revision);
                 }
@@ -96,7 +96,6 @@ impl Node {
     fn schedule_repairs(&mut self) {
         if self.leads()
             && !self.state.is_migrating()
-            && !self.health.is_fenced()
             && let Some((fenced, mut needs_repair)) = self.health.take_repair_requests()
         {
             needs_repair.retain(|member| !self.is_unrepairable(*member));

@@ -107,6 +107,38 @@ fn with_two_corrupt_members_the_leader_steps_down_and_both_are_repaired() {
 }
 
 #[test]
+fn a_leader_whose_state_is_disputed_repairs_no_member() {
+    let (mut cluster, intact, corrupt) = corrupt();
+    let diverged = (intact + 2) % 3;
+    cluster.lose_snapshots = true;
+    assert!(cluster.published(corrupt).view.kv(b"victim", 0).is_err());
+    cluster.tick(REPORTS);
+    cluster.tamper = Some((diverged, b"right", b"wrong"));
+    cluster.put(intact, "disputed", "right");
+    cluster.tick(REPORTS);
+    cluster.transfer(intact, Some(diverged));
+    cluster.settle();
+    cluster.lose_snapshots = false;
+
+    // Each write takes the leader's state past the last report of the intact member.
+    for _ in 0..20 {
+        cluster.put(diverged, "more", "1");
+        cluster.tick(REPORTS);
+        assert!(cluster.published(diverged).disputed && is_fenced(&cluster, corrupt));
+    }
+    assert_eq!(cluster.value(intact, "disputed").as_deref(), Some(&b"right"[..]));
+    assert!(!cluster.published(intact).alarms.is_empty());
+
+    // Removing one side ends the dispute.
+    cluster.crash(diverged);
+    cluster.tick(2 * REPORTS);
+    cluster.change(intact, ConfChangeRemoveNode, diverged, false);
+    cluster.tick(4 * REPORTS);
+    assert!(!cluster.published(intact).disputed && !is_fenced(&cluster, corrupt));
+    assert_eq!(cluster.value(corrupt, "disputed").as_deref(), Some(&b"right"[..]));
+}
+
+#[test]
 fn the_last_serving_member_keeps_serving_despite_corruption() {
     let (mut cluster, leader, faulty) = corrupt();
     cluster.lose_snapshots = true;
