@@ -397,16 +397,16 @@ fn heal_backup(world: &mut World) -> Result<(), String> {
 fn catch_up(world: &mut World) -> Result<(), String> {
     let mut reached = None;
     while !until(world, ARCHIVE_US, World::is_archived) {
-        // A base can be ahead of the log, whose progress then shows only in the head.
-        let end = world
-            .backup()
-            .last_catalog()
-            .map(|it| (it.windows().last().map(|window| window.to.index), it.head.map(|head| head.mark.index)));
+        // A base can be ahead of the log, whose progress then shows only in its chunks and the head.
+        let end = world.backup().last_catalog().map(|it| {
+            let log = it.chunks.last().map(|(name, _)| name.last);
+            (it.windows().last().map(|window| window.to.index), log, it.head.map(|head| head.mark.index))
+        });
         if end <= reached
             || world.core.now_us > RUN_US_MAX
             || !world.core.checks.allowances.grant(Allowance::UploadBacklog)
         {
-            return Err(format!("the archive does not catch up; its last window and its head end at entries {end:?}"));
+            return Err(format!("the archive does not catch up; its last window, log and head end at entries {end:?}"));
         }
         reached = end;
     }
