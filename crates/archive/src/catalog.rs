@@ -101,11 +101,16 @@ pub struct Window {
 
 impl Catalog {
     pub fn load(store: &dyn Store, number: u32, timeline: Timeline) -> Result<Self, Error> {
+        Self::load_from(store, number, timeline, 0)
+    }
+
+    /// Loads a timeline that has reached the numbered head `known`.
+    fn load_from(store: &dyn Store, number: u32, timeline: Timeline, known: u64) -> Result<Self, Error> {
         let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
         let foreign = |path: &str| Error::corrupt(path, FOREIGN);
         let is_owner = succession::is_owner(store, number, &timeline)?;
         // Read the head first, so that the listing includes everything that it describes.
-        let last_head = last_head(store, number, 0, true)?;
+        let last_head = last_head(store, number, known, true)?;
         let path = layout::current_head(number, last_head);
         let mut head = tolerate(records::read::<Head>(store, &path), &mut problems)?;
         // Read the manifests after listing the log. Retention deletes them first, so it cannot cause a false gap.
@@ -129,6 +134,12 @@ impl Catalog {
                 }
             }
             base_files.push((name, object));
+        }
+        // Heads that were written meanwhile continue the numbering. After a gap, the first listing has missed the last.
+        let later =
+            heads.iter().filter_map(|it| layout::parse_numbered_head(number, &it.path)).find(|it| *it > last_head);
+        if let Some(missed) = later.filter(|it| it - 1 > last_head) {
+            return Self::load_from(store, number, timeline, missed);
         }
         problems.extend(head.take_if(|head| head.timeline_id != timeline.id).map(|_| foreign(&path)));
         bases.retain(|Base { name, manifest }| {

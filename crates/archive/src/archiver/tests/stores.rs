@@ -119,3 +119,20 @@ fn unlisted_numbered_heads_are_found() {
     let catalog = Catalog::load(&world.store, 1, world.catalog().timeline).unwrap();
     assert_eq!((catalog.heads.len(), catalog.head.unwrap().mark.index), (0, world.cluster.index()));
 }
+
+#[test]
+fn an_unlisted_head_is_found_after_the_earlier_ones_have_expired() {
+    let world = World::running(Options::default());
+    world.store.set_faults(Faults { write_once: true, ..Faults::default() });
+    for _ in 0..3 {
+        world.write(1);
+        world.settle();
+    }
+    world.store.set_faults(Faults::default());
+    world.delete("heads/00000000000000000001");
+    let timeline = world.catalog().timeline;
+    world.store.set_faults(Faults { unlisted: Some("heads/"), ..Faults::default() });
+    world.before("read 00000001/head.json", |world| world.store.set_faults(Faults::default()));
+    let catalog = Catalog::load(&*world.hooked, 1, timeline).unwrap();
+    assert_eq!(catalog.head.unwrap().mark.index, world.cluster.index());
+}
