@@ -35,9 +35,10 @@ impl WideArea {
             (0..6).for_each(|_| self.work());
         }
         self.await_service(&self.script.others(&[]), 10 * SECOND_US)?;
-        // A gain that is close to the policy's margin can cause a handover at any time.
+        // A gain that is close to the policy's margin can cause a handover at any time. Both latencies are measured in
+        // whole milliseconds, so the true gain may be 2 ms less than that margin.
         let current = self.script.leader()?;
-        let has_gained = self.script.handovers() > handovers && self.merit(current).1 + 3_000 < self.merit(leader).1;
+        let has_gained = self.script.handovers() > handovers && self.merit(current).1 + 2_000 < self.merit(leader).1;
         self.require_leaders(leaders + u64::from(has_gained))
     }
 
@@ -59,9 +60,16 @@ impl WideArea {
         let (needed, began_us) = ((VALUES * VALUE_BYTES) as u64, self.script.now_us());
         self.script.start(member);
         let allowed_us = needed * SECOND_US / bytes_per_s * 10 / 8 + SECOND_US + 10 * self.delay_max_us;
-        self.work_until("the member has caught up", allowed_us, |run| run.script.applied(member) >= applied)?;
+        let (has_caught_up, handovers) =
+            (|run: &mut Self| run.script.applied(member) >= applied, self.script.handovers());
+        self.work_until("the member has caught up", allowed_us, |run| {
+            has_caught_up(run) || run.script.handovers() > handovers
+        })?;
+        // The member's absence or return can change the best leader, which sends the entries in transit again.
+        let attempts = 1 + self.script.handovers() - handovers;
+        self.work_until("the member has caught up with the new leader", allowed_us, has_caught_up)?;
         let sent = self.script.world.core.network.bulk_bytes_sent_to(member) - sent;
-        if sent > needed * 12 / 10 {
+        if sent > attempts * needed * 12 / 10 {
             return Err(ScriptError(format!("{sent} bytes were sent to deliver {needed}")));
         }
         if !self.has_served_since(leader, began_us) {
