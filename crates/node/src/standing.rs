@@ -204,6 +204,11 @@ impl Evidence {
         self.archive.as_ref().is_some_and(agrees)
     }
 
+    /// Returns the latest entry that another member has applied, if `own` lacks it.
+    pub(crate) fn missing(&self, own: &Own) -> Option<Position> {
+        (self.committed > own.last).then_some(self.committed)
+    }
+
     /// Returns the latest entry that every leader must have.
     pub(crate) fn floor(&self, own: &Own) -> Position {
         if is_injected(Bug::OlderLogElected) {

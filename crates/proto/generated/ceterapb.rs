@@ -640,7 +640,7 @@ pub struct HistoryStamp {
     /// The sender has had no leader since it started.
     #[prost(bool, tag = "8")]
     pub is_starting: bool,
-    /// The sender is starting or has long had no leader, and its log lacks an entry that it knows to be committed.
+    /// The sender is starting, and its log lacks an entry that it knows to be committed.
     #[prost(bool, tag = "9")]
     pub is_behind: bool,
     /// The sender, or a member that it works with, has found its log to continue the backup archive.

@@ -155,6 +155,11 @@ pub struct Report {
     pub applied_index: Option<u64>,
     #[prost(uint64, optional, tag = "47")]
     pub applied_term: Option<u64>,
+    /// The latest committed entry that it knows of and lacks, once it has had no leader for a while. Otherwise 0.
+    #[prost(uint64, tag = "48")]
+    pub missing_index: u64,
+    #[prost(uint64, tag = "49")]
+    pub missing_term: u64,
     /// The end of the continuous backup, if the process has read it while it had no leader.
     #[prost(message, optional, tag = "70")]
     pub backup: Option<BackupEnd>,

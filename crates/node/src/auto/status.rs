@@ -126,7 +126,8 @@ impl Status {
         urls.filter(|url| !own.peer_urls.contains(url)).cloned().collect()
     }
 
-    /// Returns whether the member `own` finds neither a leader nor a majority of its voters.
+    /// Returns whether the member `own` finds no leader, and the running voters cannot elect one: they are no majority,
+    /// or they have lost a committed entry.
     pub fn is_majority_lost(own: &Report, survey: &Survey) -> bool {
         let peers = survey.reports().map(|(_, report)| report).filter(|report| report.shares_history(own));
         let reports: Vec<&Report> = peers.chain([own]).collect();
@@ -136,7 +137,8 @@ impl Status {
                 || is_only_connected(own, voter, survey) && voter.id != own.member_id
                 || survey.of(&voter.peer_urls) == Err(Silence::Unsupported)
         });
-        own.member(own.member_id).is_some() && present.len() <= absent.len() && reports.iter().all(|it| it.leader == 0)
+        let is_stuck = present.len() <= absent.len() || witness_of_loss(own, &reports, survey).is_some();
+        own.member(own.member_id).is_some() && is_stuck && reports.iter().all(|it| it.leader == 0)
     }
 
     /// Returns whether other members with the history of `own` have a leader. Members that run etcd do not report one,
@@ -313,6 +315,19 @@ fn is_only_connected(view: &Report, member: &Listed, survey: &Survey) -> bool {
     survey.of(&member.peer_urls).is_err() && view.member(member.id).is_some_and(|it| !it.is_disconnected)
 }
 
+/// Returns a member that knows of a committed entry that none of the running voters in `view` has. It votes for none of
+/// them. The logs of damaged members, and of those that send no report, may have the entry.
+fn witness_of_loss<'a>(view: &Report, reports: &[&'a Report], survey: &Survey) -> Option<&'a Report> {
+    let related = reports.iter().copied().filter(|it| it.shares_history(view));
+    let witness =
+        related.clone().filter(|it| it.missing_index > 0).max_by_key(|it| (it.missing_term, it.missing_index))?;
+    let lacks = |voter: &Listed| match related.clone().find(|it| it.member_id == voter.id) {
+        Some(it) => !it.is_fenced && (it.last_term, it.last_index) < (witness.missing_term, witness.missing_index),
+        None => survey.of(&voter.peer_urls) != Err(Silence::Unsupported) && !is_only_connected(view, voter, survey),
+    };
+    view.members.iter().filter(|it| !it.is_learner).all(lacks).then_some(witness)
+}
+
 fn describe_stalls<'a>(reports: impl Iterator<Item = &'a Report>) -> Vec<Finding> {
     let sorted = |mut names: [String; 2]| {
         names.sort();
@@ -382,9 +397,17 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
         return (summary, reports.iter().map(describe).map(outage).collect());
     };
     let problems = holders.clone().flat_map(Report::problems);
+    let loss = witness_of_loss(newest, reports, survey).map(|witness| {
+        let (index, name) = (witness.missing_index, witness.label());
+        let cause = format!(
+            "Log entry {index} was committed, but none of the running voters has it, so a disk has lost writes or was \
+             reverted. {name} prevents an election without that entry only until it is restarted."
+        );
+        [cause, recovery_advice(reports, survey)].map(outage)
+    });
     if holders.clone().any(|report| report.is_stopped) {
         let summary = "The cluster is not available: members have outdated data, and do not serve it.".to_owned();
-        return (summary, problems.collect());
+        return (summary, problems.chain(loss.into_iter().flatten()).collect());
     }
     if !holders.clone().all(|report| report.shares_history(newest)) {
         let summary = "The cluster is not available: it has no leader.".to_owned();
@@ -441,6 +464,9 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     let summary = if up > total / 2 && up - voters.iter().filter(is_impaired).count() <= total / 2 {
         findings.push(outage("No write can commit until a majority of the voting members works.".to_owned()));
         "The cluster is not available: too many of its voting members need attention.".to_owned()
+    } else if let Some(loss) = loss.filter(|_| up > total / 2) {
+        findings.extend(loss);
+        "The cluster is not available: its running voters lack a committed write.".to_owned()
     } else if up > total / 2 && !stalls.is_empty() {
         findings.push(outage(Condition::NoQuorum.row().message.to_owned()));
         findings.extend(stalls);

@@ -201,7 +201,8 @@ conditions! {
     },
     Disputed = "disputed" => Row {
         message: "Its data differs from another member's.",
-        remedy: "See its log.",
+        remedy: "No member is repaired until a majority agrees. Start any voter that is down. If the CORRUPT alarm \
+            follows, see the recovery guide.",
         rationale: "No majority has decided which member is right.",
         error: Some("etcdserver: unhealthy cluster: the data differs from another member's"),
         ..CRITICAL

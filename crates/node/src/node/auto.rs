@@ -13,7 +13,7 @@ use crate::format::allows_compression;
 use crate::history::History;
 use crate::history::bootstrap::{BOOTSTRAP_TERM, TERM_STEP};
 use crate::nospace::db_bytes;
-use crate::standing::{Cause, Standing};
+use crate::standing::{Cause, Evidence, Position, Standing};
 
 impl Node {
     /// Describes this member to the others.
@@ -44,6 +44,8 @@ impl Node {
         let is_outgrown = self.stop().is_some_and(|stop| stop.cause == Cause::Outgrown);
         let archived = self.retention.archived_index().unwrap_or(0);
         let end = self.with_evidence(|evidence, own| evidence.archived(own).copied());
+        let Position(missing_term, missing_index) =
+            self.with_evidence(Evidence::missing).filter(|_| self.is_stranded()).unwrap_or_default();
         let alarms: BTreeSet<i32> = self.state.alarms().iter().map(|alarm| alarm.alarm).collect();
         let mut report = Report {
             phase: if is_unstarted { Phase::Unstarted } else { Phase::Member }.into(),
@@ -70,6 +72,8 @@ impl Node {
             revision: self.state.revision(),
             applied_index: Some(self.state.applied_index()),
             applied_term: Some(self.state.applied_term()),
+            missing_term,
+            missing_index,
             archived_index: end.map_or(0, |end| end.index).max(archived),
             is_stopped: self.stop().is_some(),
             needs_replacement: is_outgrown || self.standing == Standing::Reverted || self.disks.loss.is_some(),

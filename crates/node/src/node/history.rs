@@ -70,12 +70,7 @@ impl Node {
             archived_term: relayed.archived_term,
             archived_index: relayed.archived_index,
             is_starting,
-            is_behind: match self.standing {
-                // Any follower lacks the latest entries at times, so this counts only if no leader supplies them.
-                Standing::Behind => is_starting || self.is_stranded(),
-                Standing::Stopped(_) => is_starting,
-                _ => false,
-            },
+            is_behind: is_starting && matches!(self.standing, Standing::Behind | Standing::Stopped(_)),
             is_verified: self.evidence.is_verified,
             ..self.peers.stamp(to, &self.state)
         };
@@ -154,7 +149,7 @@ impl Node {
     }
 
     /// Returns whether this member has had no leader for longer than an election may take.
-    fn is_stranded(&self) -> bool {
+    pub(super) fn is_stranded(&self) -> bool {
         let patience_ms = limits::ISOLATION_ELECTIONS * self.config.election_ms;
         self.leader() == 0 && self.now_ms >= self.leader_since_ms + patience_ms
     }

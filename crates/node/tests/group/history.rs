@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use cetera_node::Unarchived;
+use cetera_node::auto::{ForceRequest, Report, Status, Survey};
 use cetera_node::event::Event;
 use cetera_node::history::{Conflict, History};
-use cetera_node::standing::Cause;
 use cetera_proto::ceterapb::{Epoch, HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -482,7 +482,7 @@ fn wiped_members_stay_empty_beside_a_forced_one_and_cannot_supersede_it() {
 }
 
 #[test]
-fn a_lagging_follower_forgets_its_reverted_leader_and_both_wait_for_the_newer_data() {
+fn a_lagging_follower_and_its_reverted_leader_report_that_they_wait_for_newer_data() {
     let mut cluster = Cluster::new(3);
     serve(&mut cluster, &[0, 1, 2], "old");
     let leader = cluster.elect(None);
@@ -509,7 +509,20 @@ fn a_lagging_follower_forgets_its_reverted_leader_and_both_wait_for_the_newer_da
     cluster.start(leader);
     cluster.tick(seconds(10));
     assert_eq!(cluster.published(lagging).leader, 0);
-    assert_eq!(cluster.published(leader).history.stop.as_ref().map(|stop| stop.cause), Some(Cause::Outdated));
+    let reports = [leader, lagging].map(|at| {
+        let mut report = Report { is_forcing: true, ..cluster.node(at).report() };
+        report.members[current].is_disconnected = true;
+        report
+    });
+    let mut survey = Survey::default();
+    reports.iter().for_each(|it| survey.insert(it.peer_urls[0].clone(), Ok(it.clone())));
+    for own in &reports {
+        let status = Status::of(own, &survey);
+        assert!(status.summary.contains("lack a committed write"), "{status:?}");
+        assert!(status.details.concat().contains(&format!("continue from m{lagging}")), "{status:?}");
+    }
+    assert!(matches!(ForceRequest::of(&reports[0], &survey), ForceRequest::Ignore(_)));
+    assert_eq!(ForceRequest::of(&reports[1], &survey), ForceRequest::Apply);
 
     cluster.start(current);
     cluster.tick(seconds(10));

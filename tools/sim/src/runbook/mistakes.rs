@@ -1,10 +1,13 @@
 //! Operator mistakes that leave members of different histories running side by side, and the recovery from them.
 
+use cetera_node::auto::{Status, Survey};
+
 use super::machines::TOKEN;
 use super::members::published;
 use super::model::Model;
 use super::{COMPARISON_US, Cluster, MACHINES, Runbook, SIZES, Step};
 use crate::allowances::{Allowance, Fault};
+use crate::scenario::Script;
 
 /// Part of the error with which a member stops when the leader knows that its log was longer.
 const OLD_COPY: &str = "old copy of the data directory";
@@ -167,7 +170,7 @@ impl Runbook {
         self.script.until("the rolled-back members catch up or a member reports an error", |script| {
             let stopped = victims.iter().any(|machine| script.world.hosts[*machine].stop_reason.is_some());
             let isolated = machines.iter().filter_map(|at| published(script, *at)).any(|it| it.history.isolated);
-            failed = stopped || isolated;
+            failed = stopped || isolated || reports_stalemate(script, &machines);
             failed || Self::agree(script, &machines)
         })?;
         if !failed {
@@ -310,4 +313,15 @@ impl Runbook {
         let size = self.rng.pick(&SIZES);
         self.resize_to(size)
     }
+}
+
+/// Returns whether all of these members run, and report that they cannot elect a leader.
+fn reports_stalemate(script: &Script, machines: &[usize]) -> bool {
+    let leaderless = |at: &usize| script.world.hosts[*at].node().filter(|node| node.published().leader == 0);
+    let Some(reports) = machines.iter().map(|at| Some(leaderless(at)?.report())).collect::<Option<Vec<_>>>() else {
+        return false;
+    };
+    let mut survey = Survey::default();
+    reports.iter().for_each(|it| it.peer_urls.iter().for_each(|url| survey.insert(url.clone(), Ok(it.clone()))));
+    reports.iter().all(|own| Status::is_majority_lost(own, &survey))
 }
