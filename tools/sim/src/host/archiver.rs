@@ -49,8 +49,8 @@ pub(super) struct Archiving {
     /// The indexes of this process's last checkpoint, and of its last release of the log.
     pub(super) checkpoint: u64,
     released: u64,
-    /// Whether the node knows the archive's position.
-    is_positioned: bool,
+    /// The archive's position as last reported to the node, or 0 if it is not known.
+    position: u64,
     /// The index at which this member last reported a gap. Followers may still upload some of the entries before it.
     gap_end: u64,
 }
@@ -92,7 +92,7 @@ impl Archiving {
             sync_at_us: Some(0),
             checkpoint: 0,
             released: 0,
-            is_positioned: false,
+            position: 0,
             gap_end: 0,
         })
     }
@@ -249,7 +249,7 @@ impl Host {
             (shared.retain, shared.evidence.take(), shared.has_progressed)
         };
         if let Some(after) = retain {
-            archiving.is_positioned |= after > 0;
+            archiving.position = after;
             core.trace.say(core.now_us, &name, || format!("retains the log after {after}"));
             self.send(Event::Archived(Unarchived { after, max_bytes: backup.log_bytes }), core);
         }
@@ -290,8 +290,12 @@ impl Host {
         let wal = &archiving.member.wal;
         let first = wal.range().0.max(archiving.released + 1);
         archiving.released = archiving.released.max(index);
-        // A member that does not know the archive's position must retain as much as fits.
-        let needed = if archiving.is_positioned { first } else { index };
+        let needed = match archiving.position {
+            // A member that does not know the archive's position must retain as much as fits.
+            0 => index,
+            // The position is reported only once a second, so the node may count entries that are already archived.
+            position => first.min(position + 1),
+        };
         // A larger store raises the limit above its minimum, but only once the node has measured it.
         let limit = core.options.following_log_bytes().min(core.options.retention_minimums.following_bytes);
         let overflows = index >= first && wal.bytes_from(needed) > backup.log_bytes.min(limit);
