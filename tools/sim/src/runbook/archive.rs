@@ -48,7 +48,16 @@ impl Runbook {
         if !misconfigured.is_empty() {
             self.restart(&misconfigured);
         }
-        self.poll(|this| machines.iter().try_for_each(|machine| this.is_archived(*machine)))?;
+        let are_archived = |this: &mut Self| machines.iter().try_for_each(|machine| this.is_archived(*machine));
+        let terms = |this: &Self| -> Vec<_> {
+            machines.iter().map(|machine| published(&this.script, *machine).map(|it| it.term)).collect()
+        };
+        let first_terms = terms(self);
+        match self.poll(are_archived) {
+            // A new leader logs the TTLs of idle leases, at first more often than the archive is uploaded.
+            Err(_) if terms(self) != first_terms => self.poll(are_archived)?,
+            result => result?,
+        }
         self.backup().set_healed(false);
         Ok(())
     }
