@@ -10,12 +10,13 @@ use crate::catalog::{Base, Catalog};
 use crate::chunk::Chunk;
 use crate::layout::{self, BaseName, ChunkName};
 use crate::records::{self, Manifest, Mark, intact};
+use crate::store::Object;
 use crate::{Error, retention};
 
 /// Chunks overlap only after a leader change or a failed upload. One that is forgotten is read again.
 const OWN_CHUNKS_MAX: usize = 4_096;
 
-/// A probe takes three requests.
+/// A probe takes four requests.
 pub(super) const PROBE_INTERVAL_MS: u64 = 15_000;
 
 /// What this member has learned by reading the archive back.
@@ -25,6 +26,8 @@ pub(super) struct Checked {
     pub(super) intact: Option<(BaseName, u64)>,
     /// The damaged bases that are still listed. They are ignored until retention deletes them.
     pub(super) damaged: Vec<BaseName>,
+    /// The bases that had a manifest at the last review, whether or not they were usable.
+    reviewed_bases: BTreeSet<BaseName>,
     /// The chunks that could have come from another cluster, but did not.
     own_chunks: BTreeSet<ChunkName>,
     /// The index from which the next probe lists the log.
@@ -43,7 +46,8 @@ pub(super) struct Review {
 }
 
 impl Archiver {
-    /// Returns whether the timeline's record and the manifest of `newest` still exist, and the log has not forked.
+    /// Returns whether the timeline's record and the manifest of `newest` still exist, the log has not forked, and no
+    /// other member has added a later base.
     pub(super) fn probe(&self, checked: &mut Checked, tenure: &Tenure, newest: Option<&Base>) -> Result<bool, Error> {
         let dir = layout::log(tenure.number);
         let listed = self.store.list(&dir, Some(&format!("{dir}/{:020}", checked.recent)))?;
@@ -61,7 +65,15 @@ impl Archiver {
             Some(path) => intact(records::read::<Manifest>(&*self.store, &path))?.is_some(),
             None => true,
         };
-        Ok(has_base && self.check_identity(tenure.id())?)
+        Ok(has_base && !self.has_unreviewed_base(checked, tenure, newest)? && self.check_identity(tenure.id())?)
+    }
+
+    /// Returns whether a restore could prefer a base that the last review did not see. It may come from a copy of the
+    /// cluster.
+    fn has_unreviewed_base(&self, checked: &Checked, tenure: &Tenure, newest: Option<&Base>) -> Result<bool, Error> {
+        let (dir, from) = (layout::bases(tenure.number), newest.map_or(0, |base| base.name.index));
+        let listed = self.store.list(&dir, Some(&format!("{dir}/{from:020}")))?;
+        Ok(complete_bases(tenure.number, &listed).any(|name| !checked.reviewed_bases.contains(&name)))
     }
 
     /// Loads the catalog, verifies the newest base if necessary, and updates the head's summary. If the timeline's
@@ -77,6 +89,7 @@ impl Archiver {
         }
         checked.problem = problem;
         checked.recent = 0;
+        checked.reviewed_bases = complete_bases(tenure.number, catalog.base_files.iter().map(|(_, it)| it)).collect();
         let chunks: Vec<_> = catalog.chunks.iter().map(|(name, _)| *name).collect();
         if self.leave_if_forked(checked, tenure, &chunks)? || self.leave_if_foreign(checked, tenure, &catalog) {
             return Ok(None);
@@ -209,4 +222,10 @@ impl Archiver {
             shared.warn(format!("the backup archive {gap}; `cetera backup verify` names the missing objects"));
         }
     }
+}
+
+/// Returns the bases whose manifest is among `objects`.
+fn complete_bases<'a>(number: u32, objects: impl IntoIterator<Item = &'a Object>) -> impl Iterator<Item = BaseName> {
+    let files = objects.into_iter().filter_map(move |object| BaseName::parse(number, &object.path));
+    files.filter_map(|(name, file)| (file == layout::MANIFEST).then_some(name))
 }

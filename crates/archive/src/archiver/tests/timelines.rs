@@ -3,6 +3,7 @@
 use cetera_node::history::History;
 
 use super::*;
+use crate::archiver::review::PROBE_INTERVAL_MS;
 use crate::layout;
 use crate::records::{self, Cause, Head};
 use crate::restore;
@@ -208,7 +209,7 @@ fn objects_of_a_replaced_timeline_past_the_head_start_a_new_one() {
             (name.path(1), crate::chunk::encode(None, &mut |_| Ok(header.clone())).unwrap().1)
         };
         world.store.put(&path, data).unwrap();
-        world.step(3_600_000);
+        world.step(PROBE_INTERVAL_MS);
         world.settle();
         assert_eq!(world.archiver(1).status().timeline, Some(2), "{path}");
         assert!(world.warnings(1).iter().any(|warning| warning.contains(&path)));
@@ -444,11 +445,26 @@ fn a_base_from_a_copy_ends_the_timeline() {
     let (timeline, label) = ((1, world.catalog().timeline.id), crate::base::Label::default());
     crate::base::write(&world.store, None, timeline, &copy.cluster.export(), label, &mut || Ok(())).unwrap();
     world.write(3);
-    world.step(600_000);
+    world.step(PROBE_INTERVAL_MS);
+    assert!(world.warnings(1).iter().any(|warning| warning.contains("a copy of this cluster")));
     world.settle();
     world.step(60_000);
     world.assert_caught_up(0);
     assert_eq!(world.catalog().number, 2);
+}
+
+/// A review is expensive, so a base that stays unusable must not cause one at every probe.
+#[test]
+fn an_unusable_later_base_is_reviewed_once() {
+    let world = World::running(Options::default());
+    let name = layout::BaseName { index: world.cluster.index(), id: 1 };
+    world.store.put(&name.path(1, layout::MANIFEST), Bytes::from_static(b"damaged")).unwrap();
+    world.step(PROBE_INTERVAL_MS);
+    assert!(world.warnings(1).iter().any(|warning| warning.contains("ignoring an object")));
+    world.before("0000000000000001/manifest.json", |_| panic!("the base was read again"));
+    (0..3).for_each(|_| world.step(PROBE_INTERVAL_MS));
+    world.hooked.hook.lock().unwrap().take();
+    world.assert_caught_up(0);
 }
 
 #[test]
