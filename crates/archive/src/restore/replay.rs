@@ -34,7 +34,7 @@ pub(super) type Visit<'a> = dyn FnMut(&mut State, Mark, Option<Mark>) -> Result<
 /// The reason that a replay ended early.
 pub(super) struct Halt {
     pub(super) error: Error,
-    /// The last sound point, or `None` if the archive is not at fault.
+    /// The last sound point, or `None` if there is none, or if the archive is not at fault.
     pub(super) good: Option<Mark>,
 }
 
@@ -183,6 +183,7 @@ impl<'a> Replay<'a> {
     fn chunk(&mut self, name: ChunkName, mode: Mode, goal: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Fault> {
         let timeline = (self.catalog.number, self.catalog.timeline.id);
         let chunk = Chunk::read(self.reader.store, timeline, name).map_err(Fault::Chunk)?;
+        self.compare_with_base(&chunk)?;
         let entries = chunk.entries(self.reader.cipher).map_err(Fault::Chunk)?;
         self.counts.chunks += 1;
         let mut entries = entries.zip(name.first..).map(|(data, index)| decode(&chunk.path, data?, index));
@@ -259,6 +260,21 @@ impl<'a> Replay<'a> {
         }
         self.overlaps.applied(&entry, self.position());
         Ok(())
+    }
+
+    /// Fails if the state is still the base's, and `chunk` comes from a log that had forked by then. Even the
+    /// base is then only one of two candidates for its revision.
+    fn compare_with_base(&self, chunk: &Chunk) -> Result<(), Fault> {
+        let epoch = chunk.header.epoch.filter(|_| self.state.applied_index() == self.start);
+        if !epoch.is_some_and(|epoch| self.state.epochs().contradict(self.start, &epoch.into(), chunk.header.last)) {
+            return Ok(());
+        }
+        let cause = format!(
+            "it comes from another log than the base at entry {}; two clusters may have used this URL, so copy the \
+             archive and delete one cluster's objects from the copy",
+            self.start
+        );
+        Err(Fault::Halt(Halt { error: Error::corrupt(&chunk.path, cause), good: None }))
     }
 
     fn compare_hash(&mut self, chunk: &Chunk) {

@@ -127,7 +127,7 @@ impl Run<'_> {
             }
             Ok(ControlFlow::Continue(()))
         });
-        let Replay { bypassed, refuted, .. } = replay;
+        let Replay { state, bypassed, refuted, .. } = replay;
         self.verified.problems.extend(refuted.iter().map(|error| format!("{error}; a later hash confirms the replay")));
         self.verified.counts.hashes += (count - later.len()) as u64;
         for error in bypassed {
@@ -147,7 +147,13 @@ impl Run<'_> {
                 if !self.was_pruned(&error, good.unwrap_or(start))? {
                     self.verified.latest =
                         good.map(|good| Mark { revision: good.revision.min(window.to.revision), ..good });
-                    self.report(&explain(&error), later.first().map(|(base, _)| base.manifest.mark));
+                    // A restore refuses a base of another log.
+                    let has_forked = |base: &&Manifest| {
+                        let epoch = base.epoch.filter(|_| base.mark.index == state.applied_index());
+                        epoch.is_some_and(|it| state.epochs().contradict(base.mark.index, &it.into(), base.mark.index))
+                    };
+                    let next = later.iter().map(|(base, _)| &base.manifest).find(|base| !has_forked(base));
+                    self.report(&explain(&error), next.map(|base| base.mark));
                 }
             }
         }
