@@ -395,14 +395,15 @@ fn heal_backup(world: &mut World) -> Result<(), String> {
 }
 
 fn catch_up(world: &mut World) -> Result<(), String> {
-    let mut reached = None;
+    let mut reached = [None; 3];
     while !until(world, ARCHIVE_US, World::is_archived) {
         // A base can be ahead of the log, whose progress then shows only in its chunks and the head.
-        let end = world.backup().last_catalog().map(|it| {
+        let end = world.backup().last_catalog().map_or([None; 3], |it| {
             let log = it.chunks.last().map(|(name, _)| name.last);
-            (it.windows().last().map(|window| window.to.index), log, it.head.map(|head| head.mark.index))
+            [it.windows().last().map(|window| window.to.index), log, it.head.map(|head| head.mark.index)]
         });
-        if end <= reached
+        // Retention may delete the chunks that followers have uploaded ahead of the leader's.
+        if std::iter::zip(end, reached).all(|(end, reached)| end <= reached)
             || world.core.now_us > RUN_US_MAX
             || !world.core.checks.allowances.grant(Allowance::UploadBacklog)
         {
