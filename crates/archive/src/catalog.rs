@@ -61,6 +61,17 @@ pub fn timelines(store: &dyn Store) -> Result<Vec<(u32, Timeline)>, Error> {
     Ok(found)
 }
 
+/// Pairs each of `chunks`, which are in ascending order, with whether it shares entries with another. That happens after
+/// a leader change, a failed upload or a fork.
+pub(crate) fn overlaps(chunks: &[ChunkName]) -> impl Iterator<Item = (ChunkName, bool)> {
+    let mut reached = 0;
+    chunks.iter().enumerate().map(move |(position, name)| {
+        let overlaps = name.first <= reached || chunks.get(position + 1).is_some_and(|next| next.first <= name.last);
+        reached = reached.max(name.last);
+        (*name, overlaps)
+    })
+}
+
 #[derive(Clone, Debug)]
 pub struct Base {
     pub name: BaseName,
@@ -73,6 +84,7 @@ pub struct Catalog {
     pub number: u32,
     pub timeline: Timeline,
     pub head: Option<Head>,
+    pub head_path: String,
     /// Whether the timeline has taken over the archive. A later one may have done so too.
     pub is_owner: bool,
     /// The numbered heads, oldest first.
@@ -154,6 +166,7 @@ impl Catalog {
             number,
             timeline,
             head,
+            head_path: path,
             is_owner,
             heads,
             bases,

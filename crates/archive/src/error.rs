@@ -11,6 +11,12 @@ pub enum Error {
     /// The object at `path` is damaged, or does not belong where it was found.
     #[error("{path} is corrupt: {cause}")]
     Corrupt { path: String, cause: String },
+    /// Two intact objects of one timeline come from logs that have diverged.
+    #[error(
+        "{one} and {other} come from different logs, so two clusters have used this URL; to restore a point after they \
+         diverged, copy the archive and delete the other cluster's objects from the copy"
+    )]
+    Forked { one: String, other: String },
     /// The object at `path` cannot be decrypted with the given keys.
     #[error("cannot decrypt {path}: {cause}")]
     Key { path: String, cause: String },

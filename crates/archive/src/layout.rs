@@ -88,6 +88,11 @@ impl BaseName {
         let name = Self { index: index.parse().ok()?, id: u64::from_str_radix(id, 16).ok()? };
         (name.path(timeline, file) == path).then_some((name, file))
     }
+
+    /// Returns the base whose manifest is at `path`. A base is complete once it has one.
+    pub fn parse_manifest(timeline: u32, path: &str) -> Option<Self> {
+        Self::parse(timeline, path).filter(|(_, file)| *file == MANIFEST).map(|(name, _)| name)
+    }
 }
 
 /// The name of a log chunk.

@@ -5,6 +5,7 @@
 
 mod archive;
 mod base;
+mod fork;
 mod member;
 mod overlap;
 mod reader;
@@ -29,13 +30,14 @@ pub use self::{
     verify::{Verified, verify},
 };
 use self::{
+    fork::Witnesses,
     reader::{is_damage, scratch_error},
     replay::{Halt, Replay},
     select::Plan,
 };
 use crate::Error;
 use crate::catalog::{Base, Catalog};
-use crate::records::{Epoch, Hex, Mark};
+use crate::records::{Hex, Mark};
 
 /// Clients may have seen this many revisions that were never archived.
 pub const BUMP_MARGIN: u64 = 1_000_000_000;
@@ -90,9 +92,9 @@ pub fn restore(reader: &Reader, archive: &Archive, timeline: Option<u32>, target
 /// Restores the plan's target from the entries through `limit`.
 fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
     let Plan { archive, catalog, window, target, .. } = *plan;
-    let (base, state) = import_newest(reader, plan)?;
+    let (base, imported) = import_newest(reader, plan)?;
     let mut counts = Counts { bases: 1, ..Counts::default() };
-    let mut replay = Replay::new(reader, catalog, state, &base.manifest, window.to.index, &mut counts);
+    let mut replay = Replay::new(reader, catalog, imported, &base.manifest, window.to.index, &mut counts);
     let mut found = None;
     let ended = replay.run(plan.estimated_end(), &mut |state, passed, next| {
         let flow = seek(target, state, passed, next, &mut found)?;
@@ -144,28 +146,27 @@ fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
 /// Avoids `suspect`, which a leader may have taken from a corrupt state before it was fenced. Tries the previous base
 /// and then the oldest, because trying every base would take quadratic time.
 fn run_without(reader: &Reader, plan: &Plan, suspect: &Base, limit: u64, error: &Error) -> Option<Restored> {
+    // Without an epoch, the replay could not tell a corrupt base from that of another cluster.
+    suspect.manifest.epoch?;
     let mut bases = plan.bases.iter().copied().filter(|base| base.name.index < suspect.name.index);
-    let restored = [bases.next_back(), bases.next()].into_iter().flatten().find_map(|older| {
+    [bases.next_back(), bases.next()].into_iter().flatten().find_map(|older| {
         reader.observer.warn(format!("{error}; trying the older base at revision {}", older.manifest.mark.revision));
         run(reader, &Plan { bases: vec![older], ..*plan }, limit).ok()
-    })?;
-    // A base of another log is not corrupt: two clusters used the archive, and either may be meant.
-    let (own, theirs) = (Epoch::at(&restored.state.epochs, suspect.name.index)?, suspect.manifest.epoch?);
-    let is_same_term = (own.term, own.first_index) == (theirs.term, theirs.first_index);
-    (is_same_term && (own.mark == theirs.mark || theirs.mark.0 == 0)).then_some(restored)
+    })
 }
 
 /// Imports the newest usable base of those that lead to the target.
-fn import_newest<'a>(reader: &Reader, plan: &Plan<'a>) -> Result<(&'a Base, State), Error> {
-    let mut errors = Vec::new();
+fn import_newest<'a>(reader: &Reader, plan: &Plan<'a>) -> Result<(&'a Base, (State, Witnesses)), Error> {
+    let (mut errors, mut refused) = (Vec::new(), Witnesses::default());
     for base in plan.bases.iter().rev() {
-        match base::import(reader, plan.catalog.number, base) {
-            Ok(state) => {
+        match fork::import(reader, plan.catalog, base, &mut refused) {
+            Ok(imported) => {
                 let revision = base.manifest.mark.revision;
-                for error in errors {
+                // The replay reports a fork if it reaches it.
+                for error in errors.iter().filter(|error| !matches!(error, Error::Forked { .. })) {
                     reader.observer.warn(format!("{error}; using the older base at revision {revision}"));
                 }
-                return Ok((base, state));
+                return Ok((base, imported));
             }
             Err(error) if is_damage(&error) => errors.push(error),
             Err(error) => return Err(error),

@@ -52,8 +52,9 @@ impl Point {
                 return Ok(self);
             }
         }
-        let is_earlier = |(name, file): (BaseName, &str)| name.index <= index && file == layout::MANIFEST;
-        if let Some(path) = paths().find(|path| BaseName::parse(number, path).is_some_and(is_earlier)) {
+        if let Some(path) =
+            paths().find(|path| BaseName::parse_manifest(number, path).is_some_and(|it| it.index <= index))
+        {
             self.anchor = intact(records::read::<Manifest>(store, path))?.and_then(|manifest| manifest.epoch);
         }
         Ok(self)

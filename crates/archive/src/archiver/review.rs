@@ -6,11 +6,10 @@ use super::Archiver;
 use super::proof::Point;
 use super::scrub::Scrub;
 use super::shared::Tenure;
-use crate::catalog::{Base, Catalog};
+use crate::catalog::{self, Base, Catalog};
 use crate::chunk::Chunk;
 use crate::layout::{self, BaseName, ChunkName};
 use crate::records::{self, Manifest, Mark, intact};
-use crate::store::Object;
 use crate::{Error, retention};
 
 /// Chunks overlap only after a leader change or a failed upload. One that is forgotten is read again.
@@ -47,7 +46,7 @@ pub(super) struct Review {
 
 impl Archiver {
     /// Returns whether the timeline's record and the manifest of `newest` still exist, the log has not forked, and no
-    /// other member has added a later base.
+    /// other member has added a base.
     pub(super) fn probe(&self, checked: &mut Checked, tenure: &Tenure, newest: Option<&Base>) -> Result<bool, Error> {
         let dir = layout::log(tenure.number);
         let listed = self.store.list(&dir, Some(&format!("{dir}/{:020}", checked.recent)))?;
@@ -57,7 +56,7 @@ impl Archiver {
         }
         // With a long interval, a new timeline could pass for this one's successor until the next head.
         if self.options.interval_ms > PROBE_INTERVAL_MS {
-            let last = crate::catalog::numbers(&*self.store)?.last().copied().unwrap_or(0);
+            let last = catalog::numbers(&*self.store)?.last().copied().unwrap_or(0);
             let before = std::mem::replace(&mut checked.last_timeline, last);
             self.shared().is_sync_requested |= last > tenure.number.max(before);
         }
@@ -65,15 +64,14 @@ impl Archiver {
             Some(path) => intact(records::read::<Manifest>(&*self.store, &path))?.is_some(),
             None => true,
         };
-        Ok(has_base && !self.has_unreviewed_base(checked, tenure, newest)? && self.check_identity(tenure.id())?)
+        Ok(has_base && !self.has_unreviewed_base(checked, tenure)? && self.check_identity(tenure.id())?)
     }
 
-    /// Returns whether a restore could prefer a base that the last review did not see. It may come from a copy of the
-    /// cluster.
-    fn has_unreviewed_base(&self, checked: &Checked, tenure: &Tenure, newest: Option<&Base>) -> Result<bool, Error> {
-        let (dir, from) = (layout::bases(tenure.number), newest.map_or(0, |base| base.name.index));
-        let listed = self.store.list(&dir, Some(&format!("{dir}/{from:020}")))?;
-        Ok(complete_bases(tenure.number, &listed).any(|name| !checked.reviewed_bases.contains(&name)))
+    /// Returns whether there is a base that the last review did not see. It may come from a copy of the cluster.
+    fn has_unreviewed_base(&self, checked: &Checked, tenure: &Tenure) -> Result<bool, Error> {
+        let listed = self.store.list(&layout::bases(tenure.number), None)?;
+        let mut bases = listed.iter().filter_map(|it| BaseName::parse_manifest(tenure.number, &it.path));
+        Ok(bases.any(|name| !checked.reviewed_bases.contains(&name)))
     }
 
     /// Loads the catalog, verifies the newest base if necessary, and updates the head's summary. If the timeline's
@@ -89,9 +87,11 @@ impl Archiver {
         }
         checked.problem = problem;
         checked.recent = 0;
-        checked.reviewed_bases = complete_bases(tenure.number, catalog.base_files.iter().map(|(_, it)| it)).collect();
+        let files = catalog.base_files.iter();
+        checked.reviewed_bases =
+            files.filter_map(|(_, it)| BaseName::parse_manifest(tenure.number, &it.path)).collect();
         let chunks: Vec<_> = catalog.chunks.iter().map(|(name, _)| *name).collect();
-        if self.leave_if_forked(checked, tenure, &chunks)? || self.leave_if_foreign(checked, tenure, &catalog) {
+        if self.leave_if_forked(checked, tenure, &chunks)? || self.leave_if_foreign(tenure, &catalog) {
             return Ok(None);
         }
         checked.damaged.retain(|name| catalog.bases.iter().any(|base| base.name == *name));
@@ -121,15 +121,11 @@ impl Archiver {
     /// diverged, or from a cluster that claimed the same number. Such a chunk overlaps another or lies past the head.
     fn leave_if_forked(&self, checked: &mut Checked, tenure: &Tenure, chunks: &[ChunkName]) -> Result<bool, Error> {
         let Some(end) = self.shared().tenure_in(tenure.run).map(|it| it.head.mark.index) else { return Ok(false) };
-        let mut reached = 0;
-        for (position, name) in chunks.iter().enumerate() {
-            let overlaps =
-                name.first <= reached || chunks.get(position + 1).is_some_and(|next| next.first <= name.last);
-            reached = reached.max(name.last);
-            if !(overlaps || name.last > end) || checked.own_chunks.contains(name) {
+        for (name, overlaps) in catalog::overlaps(chunks) {
+            if !(overlaps || name.last > end) || checked.own_chunks.contains(&name) {
                 continue;
             }
-            let Some(chunk) = Chunk::find_any(&*self.store, tenure.number, *name)? else { continue };
+            let Some(chunk) = Chunk::find_any(&*self.store, tenure.number, name)? else { continue };
             let point = Point::new(name.end(), chunk.header.epoch, None);
             let Some(state) = self.current_state() else { return Ok(false) };
             if chunk.header.timeline_id != tenure.timeline.id || point.contradicts(&state) {
@@ -139,27 +135,24 @@ impl Archiver {
             if checked.own_chunks.len() >= OWN_CHUNKS_MAX {
                 checked.own_chunks.pop_first();
             }
-            checked.own_chunks.insert(*name);
+            checked.own_chunks.insert(name);
         }
         checked.recent = chunks.iter().rfind(|name| name.last <= end).map_or(checked.recent, |name| name.first);
         Ok(false)
     }
 
-    /// Ends the tenure if the newest base comes from a copy of the cluster, so that this log does not continue it.
+    /// Ends the tenure if a base comes from a copy of the cluster, because a restore would stop where the two diverged.
     /// Also ends it if a base past the head has another timeline's ID, because a restore would report a gap there.
-    fn leave_if_foreign(&self, checked: &Checked, tenure: &Tenure, catalog: &Catalog) -> bool {
-        if let Some(name) = catalog.foreign_bases().find(|name| name.index > tenure.head.mark.index) {
-            self.leave_to_copy(tenure, &name.path(tenure.number, layout::MANIFEST));
-            return true;
-        }
-        let is_unknown = |base: &&Base| checked.intact.is_none_or(|(name, _)| name != base.name);
-        let Some(Base { name, manifest }) = catalog.bases.last().filter(is_unknown) else { return false };
-        let point = Point::new(manifest.mark, manifest.epoch, None);
-        let is_foreign = self.current_state().is_some_and(|state| point.contradicts(&state));
-        if is_foreign {
+    fn leave_if_foreign(&self, tenure: &Tenure, catalog: &Catalog) -> bool {
+        let foreign = catalog.foreign_bases().find(|name| name.index > tenure.head.mark.index).or_else(|| {
+            let state = self.current_state()?;
+            let is_foreign = |it: &&Base| Point::new(it.manifest.mark, it.manifest.epoch, None).contradicts(&state);
+            Some(catalog.bases.iter().rfind(is_foreign)?.name)
+        });
+        if let Some(name) = foreign {
             self.leave_to_copy(tenure, &name.path(tenure.number, layout::MANIFEST));
         }
-        is_foreign
+        foreign.is_some()
     }
 
     fn leave_to_copy(&self, tenure: &Tenure, path: &str) {
@@ -222,10 +215,4 @@ impl Archiver {
             shared.warn(format!("the backup archive {gap}; `cetera backup verify` names the missing objects"));
         }
     }
-}
-
-/// Returns the bases whose manifest is among `objects`.
-fn complete_bases<'a>(number: u32, objects: impl IntoIterator<Item = &'a Object>) -> impl Iterator<Item = BaseName> {
-    let files = objects.into_iter().filter_map(move |object| BaseName::parse(number, &object.path));
-    files.filter_map(|(name, file)| (file == layout::MANIFEST).then_some(name))
 }

@@ -10,6 +10,7 @@ use cetera_raft::Entry;
 use cetera_state::{EtcdFlags, Fatal, State};
 use cetera_storage::revlog::REWRITE_MAX_INPUT_BYTES;
 
+use super::fork::Witnesses;
 use super::overlap::{Overlaps, fingerprint};
 use super::reader::{Counts, Phase, Reader, is_damage, scratch_error};
 use super::time::Seen;
@@ -84,6 +85,7 @@ pub(super) struct Replay<'a> {
     /// The marks around the point at which the visitor stopped.
     stop: Option<Seen>,
     overlaps: Overlaps,
+    witnesses: Witnesses,
     /// The annotation for entries that an older release archived without one.
     assumed: Bytes,
 }
@@ -93,7 +95,7 @@ impl<'a> Replay<'a> {
     pub(super) fn new(
         reader: &'a Reader<'a>,
         catalog: &'a Catalog,
-        mut state: State,
+        (mut state, witnesses): (State, Witnesses),
         base: &Manifest,
         end: u64,
         counts: &'a mut Counts,
@@ -104,6 +106,7 @@ impl<'a> Replay<'a> {
         let chunks: Vec<_> = chunks.copied().collect();
         let mut replay = Self {
             overlaps: Overlaps::new(start, &chunks),
+            witnesses,
             state,
             bypassed: Vec::new(),
             refuted: Vec::new(),
@@ -183,7 +186,6 @@ impl<'a> Replay<'a> {
     fn chunk(&mut self, name: ChunkName, mode: Mode, goal: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Fault> {
         let timeline = (self.catalog.number, self.catalog.timeline.id);
         let chunk = Chunk::read(self.reader.store, timeline, name).map_err(Fault::Chunk)?;
-        self.compare_with_base(&chunk)?;
         let entries = chunk.entries(self.reader.cipher).map_err(Fault::Chunk)?;
         self.counts.chunks += 1;
         let mut entries = entries.zip(name.first..).map(|(data, index)| decode(&chunk.path, data?, index));
@@ -244,6 +246,7 @@ impl<'a> Replay<'a> {
             Fatal::Log(error) => local(error),
             fatal => Fault::Halt(Halt { error: Error::other(format!("cannot replay {path}: {fatal}")), good }),
         })?;
+        self.witnesses.check(&self.state, path).map_err(|error| Fault::Halt(Halt { error, good }))?;
         self.counts.entries += 1;
         if self.state.store().is_compacting() {
             compact(self.state.store_mut(), self.reader.log.segment_bytes).map_err(local)?;
@@ -260,21 +263,6 @@ impl<'a> Replay<'a> {
         }
         self.overlaps.applied(&entry, self.position());
         Ok(())
-    }
-
-    /// Fails if the state is still the base's, and `chunk` comes from a log that had forked by then. Even the
-    /// base is then only one of two candidates for its revision.
-    fn compare_with_base(&self, chunk: &Chunk) -> Result<(), Fault> {
-        let epoch = chunk.header.epoch.filter(|_| self.state.applied_index() == self.start);
-        if !epoch.is_some_and(|epoch| self.state.epochs().contradict(self.start, &epoch.into(), chunk.header.last)) {
-            return Ok(());
-        }
-        let cause = format!(
-            "it comes from another log than the base at entry {}; two clusters may have used this URL, so copy the \
-             archive and delete one cluster's objects from the copy",
-            self.start
-        );
-        Err(Fault::Halt(Halt { error: Error::corrupt(&chunk.path, cause), good: None }))
     }
 
     fn compare_hash(&mut self, chunk: &Chunk) {

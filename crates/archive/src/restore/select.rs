@@ -113,7 +113,12 @@ impl Plan<'_> {
         let before = good.or(earlier.map(|earlier| earlier.to));
         let after = usable().map(|base| base.manifest.mark).find(|mark| mark.index > index);
         let point = |mark| (catalog.number, mark);
-        let nearest = archive.nearest(before.map(point), after.map(point));
+        // The bases and windows around a fork may be disputed too.
+        let nearest = match (error, good) {
+            (Error::Forked { .. }, None) => "`cetera backup verify` names the restorable points".to_owned(),
+            (Error::Forked { .. }, Some(good)) => archive.nearest(Some(point(good)), None),
+            _ => archive.nearest(before.map(point), after.map(point)),
+        };
         Error::Unrestorable { target: target.to_string(), cause: Box::new(error.clone()), nearest }
     }
 }

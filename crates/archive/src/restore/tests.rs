@@ -2,5 +2,6 @@
 
 mod damage;
 mod fixture;
+mod forks;
 mod states;
 mod targets;

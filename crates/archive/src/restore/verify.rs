@@ -6,6 +6,7 @@ use cetera_state::{State, StateHash};
 
 use super::archive::{Archive, gaps, has_lost_its_bases};
 use super::base;
+use super::fork::{self, Witnesses};
 use super::reader::{Counts, Reader, explain, is_damage};
 use super::replay::{Halt, Replay};
 use crate::catalog::{Base, Catalog, Window};
@@ -27,7 +28,8 @@ pub struct Verified {
 pub fn verify(reader: &Reader, archive: &Archive, catalog: &Catalog) -> Result<Verified, Error> {
     reader.observer.timeline(catalog.number, &catalog.timeline);
     let problems = catalog.problems.iter().map(Error::to_string).collect();
-    let mut run = Run { reader, archive, catalog, verified: Verified { problems, ..Verified::default() } };
+    let verified = Verified { problems, ..Verified::default() };
+    let mut run = Run { reader, archive, catalog, refused: Witnesses::default(), verified };
     let result = run.timeline();
     reader.clear_scratch();
     result.map(|()| run.verified)
@@ -37,6 +39,7 @@ struct Run<'a> {
     reader: &'a Reader<'a>,
     archive: &'a Archive,
     catalog: &'a Catalog,
+    refused: Witnesses,
     verified: Verified,
 }
 
@@ -76,7 +79,7 @@ impl Run<'_> {
         let mut later = Vec::new();
         for base in &bases[1..] {
             match self.import(base)? {
-                Ok(state) => later.push((*base, state.hash())),
+                Ok((state, _)) => later.push((*base, state.hash())),
                 Err(error) => self.verified.problems.extend(error.as_ref().map(explain)),
             }
         }
@@ -84,9 +87,9 @@ impl Run<'_> {
         let (mut start, mut rest) = (bases[0], &later[..]);
         loop {
             let reached = match self.import(start)? {
-                Ok(state) => {
+                Ok(imported) => {
                     self.verified.counts.bases += u64::from(start.name == bases[0].name);
-                    self.replay(state, &start.manifest, window, &mut rest)?
+                    self.replay(imported, &start.manifest, window, &mut rest)?
                 }
                 Err(error) => {
                     if let Some(error) = error {
@@ -104,14 +107,14 @@ impl Run<'_> {
     /// whether it reached the end of the window.
     fn replay(
         &mut self,
-        state: State,
+        imported: (State, Witnesses),
         base: &Manifest,
         window: Window,
         later: &mut &[(&Base, StateHash)],
     ) -> Result<bool, Error> {
         let (number, start, count) = (self.catalog.number, base.mark, later.len());
         let mut replay =
-            Replay::new(self.reader, self.catalog, state, base, window.to.index, &mut self.verified.counts);
+            Replay::new(self.reader, self.catalog, imported, base, window.to.index, &mut self.verified.counts);
         let ended = replay.run(window.to.index, &mut |state, _, _| {
             while let Some(((base, hash), rest)) = later.split_first()
                 && base.name.index == state.applied_index()
@@ -127,7 +130,7 @@ impl Run<'_> {
             }
             Ok(ControlFlow::Continue(()))
         });
-        let Replay { state, bypassed, refuted, .. } = replay;
+        let Replay { bypassed, refuted, .. } = replay;
         self.verified.problems.extend(refuted.iter().map(|error| format!("{error}; a later hash confirms the replay")));
         self.verified.counts.hashes += (count - later.len()) as u64;
         for error in bypassed {
@@ -147,13 +150,7 @@ impl Run<'_> {
                 if !self.was_pruned(&error, good.unwrap_or(start))? {
                     self.verified.latest =
                         good.map(|good| Mark { revision: good.revision.min(window.to.revision), ..good });
-                    // A restore refuses a base of another log.
-                    let has_forked = |base: &&Manifest| {
-                        let epoch = base.epoch.filter(|_| base.mark.index == state.applied_index());
-                        epoch.is_some_and(|it| state.epochs().contradict(base.mark.index, &it.into(), base.mark.index))
-                    };
-                    let next = later.iter().map(|(base, _)| &base.manifest).find(|base| !has_forked(base));
-                    self.report(&explain(&error), next.map(|base| base.mark));
+                    self.report(&explain(&error), later.first().map(|(base, _)| base.manifest.mark));
                 }
             }
         }
@@ -161,9 +158,9 @@ impl Run<'_> {
     }
 
     /// Imports a base. The inner error is its damage, or `None` if retention has deleted it.
-    fn import(&self, base: &Base) -> Result<Result<State, Option<Error>>, Error> {
-        match base::import(self.reader, self.catalog.number, base) {
-            Ok(state) => Ok(Ok(state)),
+    fn import(&mut self, base: &Base) -> Result<Result<(State, Witnesses), Option<Error>>, Error> {
+        match fork::import(self.reader, self.catalog, base, &mut self.refused) {
+            Ok(imported) => Ok(Ok(imported)),
             Err(error) if !is_damage(&error) => Err(error),
             Err(error) => Ok(Err((!self.was_pruned(&error, base.manifest.mark)?).then_some(error))),
         }
@@ -177,8 +174,8 @@ impl Run<'_> {
         // Retention deletes a base's manifest first, and the log after the bases.
         let number = self.catalog.number;
         let files = self.reader.store.list(&layout::bases(number), None)?;
-        let names = files.iter().filter_map(|file| layout::BaseName::parse(number, &file.path));
-        let oldest = names.filter(|(_, file)| *file == layout::MANIFEST).map(|(name, _)| name.index).min();
+        let names = files.iter().filter_map(|file| layout::BaseName::parse_manifest(number, &file.path));
+        let oldest = names.map(|name| name.index).min();
         let pruned = oldest.is_some_and(|oldest| oldest > point.index);
         if pruned {
             let revision = point.revision;

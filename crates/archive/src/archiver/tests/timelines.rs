@@ -453,6 +453,21 @@ fn a_base_from_a_copy_ends_the_timeline() {
     assert_eq!(world.catalog().number, 2);
 }
 
+#[test]
+fn a_base_from_a_copy_ends_the_timeline_even_if_it_is_not_the_newest() {
+    let world = World::running(Options { base_interval_ms: 60_000, ..Options::default() });
+    let copy = copy_of(&world);
+    copy.write(1);
+    world.write(3);
+    world.step(60_000);
+    world.settle();
+    assert!(world.catalog().bases.last().unwrap().name.index > copy.cluster.index());
+    let (timeline, label) = ((1, world.catalog().timeline.id), crate::base::Label::default());
+    crate::base::write(&world.store, None, timeline, &copy.cluster.export(), label, &mut || Ok(())).unwrap();
+    world.step(PROBE_INTERVAL_MS);
+    assert!(world.warnings(1).iter().any(|warning| warning.contains("a copy of this cluster")));
+}
+
 /// A review is expensive, so a base that stays unusable must not cause one at every probe.
 #[test]
 fn an_unusable_later_base_is_reviewed_once() {

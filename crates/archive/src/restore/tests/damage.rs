@@ -255,30 +255,6 @@ fn verify_warns_if_the_oldest_base_is_gone() {
 }
 
 #[test]
-fn a_base_that_the_log_contradicts_is_refused_until_it_is_deleted() {
-    let (mut original, _) = Fixture::with_three_chunks();
-    let (mut copy, _) = Fixture::with_three_chunks();
-    copy.store = original.store.clone();
-    copy.cluster.elect(2);
-    copy.cluster.put("copy", "");
-    copy.mark();
-    let (manifest, time_ms) = (copy.base().replace("snapshot.db.zst", "manifest.json"), copy.cluster.now_ms());
-    original.cluster.elect(2);
-    original.mark();
-    original.puts(3);
-    let epoch = original.cluster.export().epochs.current().map(Epoch::from);
-    original.chunk(12, 15, |header, _| header.epoch = epoch);
-    for target in [Revision(11), Revision(12), Time(time_ms), Latest] {
-        original.assert_fails(target, &["another log than the base at entry 13"]);
-    }
-    assert_eq!(original.restore(Revision(10)).revision, 10);
-    original.assert_problems(&[&["does not match the replay", "point is revision 10"], &["another log than the base"]]);
-
-    original.store.delete(&manifest).unwrap();
-    assert_eq!(original.restore(Revision(11)).revision, 11);
-}
-
-#[test]
 fn a_base_is_never_combined_with_the_log_of_a_copy() {
     for has_hash in [true, false] {
         let (mut original, _) = Fixture::with_three_chunks();
@@ -295,7 +271,7 @@ fn a_base_is_never_combined_with_the_log_of_a_copy() {
         copy.chunk(12, 16, |header, _| {
             (header.hash, header.epoch) = if has_hash { (header.hash, None) } else { (None, epoch) };
         });
-        let expected = if has_hash { "--to-revision 11)" } else { "another log than the base" };
+        let expected = if has_hash { "--to-revision 11)" } else { "--to-revision 10)" };
         original.assert_fails(Revision(12), &[expected]);
     }
 }
