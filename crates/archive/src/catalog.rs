@@ -61,14 +61,15 @@ pub fn timelines(store: &dyn Store) -> Result<Vec<(u32, Timeline)>, Error> {
     Ok(found)
 }
 
-/// Pairs each of `chunks`, which are in ascending order, with whether it shares entries with another. That happens after
-/// a leader change, a failed upload or a fork.
-pub(crate) fn overlaps(chunks: &[ChunkName]) -> impl Iterator<Item = (ChunkName, bool)> {
-    let mut reached = 0;
+/// Pairs each of `chunks`, which are in ascending order, with whether it overlaps another or borders on a gap. That
+/// happens after a leader change, a failed upload, a loss or a fork.
+pub(crate) fn seams(chunks: &[ChunkName]) -> impl Iterator<Item = (ChunkName, bool)> {
+    let mut reached = chunks.first().map_or(0, |name| name.first - 1);
     chunks.iter().enumerate().map(move |(position, name)| {
-        let overlaps = name.first <= reached || chunks.get(position + 1).is_some_and(|next| next.first <= name.last);
+        let next = chunks.get(position + 1);
+        let is_seam = name.first != reached + 1 || next.is_some_and(|next| next.first != name.last + 1);
         reached = reached.max(name.last);
-        (*name, overlaps)
+        (*name, is_seam)
     })
 }
 

@@ -30,7 +30,7 @@ pub use self::{
     verify::{Verified, verify},
 };
 use self::{
-    fork::Witnesses,
+    fork::{Importer, Witnesses},
     reader::{is_damage, scratch_error},
     replay::{Halt, Replay},
     select::Plan,
@@ -86,7 +86,21 @@ pub fn restore(reader: &Reader, archive: &Archive, timeline: Option<u32>, target
         select::plan(archive, timeline, target, reader.observer).and_then(|plan| run(reader, &plan, u64::MAX));
     // The export keeps its files open.
     reader.clear_scratch();
-    restored
+    restored.inspect_err(|error| warn_of_forks(reader, archive.select(timeline).unwrap_or_default(), error))
+}
+
+/// Qualifies the points and timelines that `error` offers, which come from the listing alone.
+fn warn_of_forks(reader: &Reader, catalogs: &[Catalog], error: &Error) {
+    if !matches!(error, Error::Other(_)) {
+        return;
+    }
+    for catalog in catalogs {
+        let Ok(found) = fork::find(reader.store, catalog) else { return };
+        if let Some(fork) = found {
+            let number = catalog.number;
+            reader.observer.warn(format!("only the points of timeline {number} before a fork can be restored: {fork}"));
+        }
+    }
 }
 
 /// Restores the plan's target from the entries through `limit`.
@@ -157,9 +171,9 @@ fn run_without(reader: &Reader, plan: &Plan, suspect: &Base, limit: u64, error: 
 
 /// Imports the newest usable base of those that lead to the target.
 fn import_newest<'a>(reader: &Reader, plan: &Plan<'a>) -> Result<(&'a Base, (State, Witnesses)), Error> {
-    let (mut errors, mut refused) = (Vec::new(), Witnesses::default());
+    let (mut errors, mut importer) = (Vec::new(), Importer::default());
     for base in plan.bases.iter().rev() {
-        match fork::import(reader, plan.catalog, base, &mut refused) {
+        match importer.import(reader, plan.catalog, base) {
             Ok(imported) => {
                 let revision = base.manifest.mark.revision;
                 // The replay reports a fork if it reaches it.

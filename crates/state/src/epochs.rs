@@ -18,6 +18,11 @@ const EPOCHS_MAX: usize = 64;
 pub struct Epochs(pub(crate) Vec<Epoch>);
 
 impl Epochs {
+    /// Returns the epochs of a log of which only the last is known.
+    pub fn only(epoch: Epoch) -> Self {
+        Self(vec![epoch])
+    }
+
     /// Records the first applied entry of a term.
     pub(crate) fn begin(&mut self, term: u64, first_index: u64) {
         if self.0.len() >= EPOCHS_MAX {

@@ -118,11 +118,11 @@ impl Archiver {
     }
 
     /// Ends the tenure if one of `chunks` comes from a copy of the cluster that joined the timeline before the two
-    /// diverged, or from a cluster that claimed the same number. Such a chunk overlaps another or lies past the head.
+    /// diverged, or from a cluster that claimed the same number. Such a chunk is at a seam or lies past the head.
     fn leave_if_forked(&self, checked: &mut Checked, tenure: &Tenure, chunks: &[ChunkName]) -> Result<bool, Error> {
         let Some(end) = self.shared().tenure_in(tenure.run).map(|it| it.head.mark.index) else { return Ok(false) };
-        for (name, overlaps) in catalog::overlaps(chunks) {
-            if !(overlaps || name.last > end) || checked.own_chunks.contains(&name) {
+        for (name, is_seam) in catalog::seams(chunks) {
+            if !(is_seam || name.last > end) || checked.own_chunks.contains(&name) {
                 continue;
             }
             let Some(chunk) = Chunk::find_any(&*self.store, tenure.number, name)? else { continue };

@@ -3,7 +3,9 @@
 //! A cluster and its copy can both write to a timeline until they notice each other. The archive does not show which of
 //! them is the original, so a restore stops at the last state that they share.
 
-use cetera_state::State;
+use std::collections::BTreeMap;
+
+use cetera_state::{Epochs, State};
 
 use super::base;
 use super::reader::{Reader, is_damage};
@@ -25,7 +27,7 @@ struct Witness {
     epoch: Epoch,
 }
 
-/// The objects that could dispute a base, or a state that was replayed from it. The replay compares the later chunks.
+/// The objects that could dispute a base, or a state that was replayed from it.
 #[derive(Clone, Default)]
 pub(super) struct Witnesses {
     /// The latest object of each epoch.
@@ -34,58 +36,89 @@ pub(super) struct Witnesses {
     compared: Option<Epoch>,
 }
 
-/// Imports a base, unless another log had diverged from it. `refused` collects the epochs of such bases, which are more
-/// than their manifests name.
-pub(super) fn import(
-    reader: &Reader,
-    catalog: &Catalog,
-    base: &Base,
-    refused: &mut Witnesses,
-) -> Result<(State, Witnesses), Error> {
-    let state = base::import(reader, catalog.number, base)?;
-    let (path, mut witnesses) = (base.name.path(catalog.number, layout::MANIFEST), refused.clone());
-    witnesses.read(reader.store, catalog, base.manifest.mark)?;
-    witnesses.check(&state, &path).inspect_err(|_| {
-        let mut last = base.name.index;
-        for epoch in state.epochs().through(last).iter().rev() {
-            refused.add(path.clone(), last, Some(Epoch::from(*epoch)));
-            last = epoch.first_index.saturating_sub(1);
+/// Imports the bases of one timeline, and remembers what it has learned about its logs.
+#[derive(Default)]
+pub(super) struct Importer {
+    /// The epochs of the refused bases, which are more than their manifests name.
+    refused: Witnesses,
+    /// The epochs of the chunks that have been read.
+    chunks: BTreeMap<ChunkName, Option<Epoch>>,
+}
+
+impl Importer {
+    /// Imports a base, unless another log had diverged from it.
+    pub(super) fn import(
+        &mut self,
+        reader: &Reader,
+        catalog: &Catalog,
+        base: &Base,
+    ) -> Result<(State, Witnesses), Error> {
+        let state = base::import(reader, catalog.number, base)?;
+        let path = base.name.path(catalog.number, layout::MANIFEST);
+        let mut witnesses = self.witnesses(reader.store, catalog, base.manifest.mark)?;
+        witnesses.check(&state, &path).inspect_err(|_| {
+            let mut last = base.name.index;
+            for epoch in state.epochs().through(last).iter().rev() {
+                self.refused.add(path.clone(), last, Some(Epoch::from(*epoch)));
+                last = epoch.first_index.saturating_sub(1);
+            }
+        })?;
+        Ok((state, witnesses))
+    }
+
+    fn witnesses(&mut self, store: &dyn Store, catalog: &Catalog, base: Mark) -> Result<Witnesses, Error> {
+        let (number, mut witnesses) = (catalog.number, self.refused.clone());
+        let is_recent = |mark: Mark| mark.time_ms.saturating_add(SETTLED_MS) >= base.time_ms;
+        if let Some(head) = &catalog.head {
+            witnesses.add(catalog.head_path.clone(), head.mark.index, head.epoch);
         }
-    })?;
-    Ok((state, witnesses))
+        for Base { name, manifest } in catalog.bases.iter().filter(|it| is_recent(it.manifest.mark)) {
+            witnesses.add(name.path(number, layout::MANIFEST), name.index, manifest.epoch);
+        }
+        let names: Vec<_> = catalog.chunks.iter().map(|(name, _)| *name).collect();
+        let chunks: Vec<_> = catalog::seams(&names).collect();
+        // Only a request tells two logs apart, so the chunks before the base are read back to a term that has one.
+        let mut lacks_request = true;
+        for (name, is_seam) in chunks.into_iter().rev() {
+            let is_earlier = name.last <= base.index;
+            let is_needed = match is_earlier {
+                true => is_recent(name.end()) && (is_seam || lacks_request),
+                false => is_seam || name.first <= base.index + 1,
+            };
+            if is_needed {
+                let epoch = self.epoch_of(store, catalog, name)?;
+                lacks_request &= !is_earlier || epoch.is_some_and(|it| it.mark.0 == 0 || it.first_index == name.last);
+                witnesses.add(name.path(number), name.last, epoch);
+            }
+        }
+        Ok(witnesses)
+    }
+
+    fn epoch_of(&mut self, store: &dyn Store, catalog: &Catalog, name: ChunkName) -> Result<Option<Epoch>, Error> {
+        if let Some(epoch) = self.chunks.get(&name) {
+            return Ok(*epoch);
+        }
+        let epoch = match Chunk::read(store, (catalog.number, catalog.timeline.id), name) {
+            Ok(chunk) => chunk.header.epoch,
+            Err(error) if is_damage(&error) => None,
+            Err(error) => return Err(error),
+        };
+        self.chunks.insert(name, epoch);
+        Ok(epoch)
+    }
+}
+
+/// Returns a fork that the records of a timeline show, without importing a base.
+pub(super) fn find(store: &dyn Store, catalog: &Catalog) -> Result<Option<Error>, Error> {
+    let Witnesses { objects, .. } = Importer::default().witnesses(store, catalog, Mark::default())?;
+    Ok(objects.iter().find_map(|one| {
+        let epochs = Epochs::only(one.epoch.into());
+        let other = objects.iter().find(|it| epochs.contradict(one.index, &it.epoch.into(), it.index))?;
+        Some(Error::Forked { one: one.path.clone(), other: other.path.clone() })
+    }))
 }
 
 impl Witnesses {
-    fn read(&mut self, store: &dyn Store, catalog: &Catalog, base: Mark) -> Result<(), Error> {
-        let number = catalog.number;
-        let is_recent = |mark: Mark| mark.time_ms.saturating_add(SETTLED_MS) >= base.time_ms;
-        if let Some(head) = &catalog.head {
-            self.add(catalog.head_path.clone(), head.mark.index, head.epoch);
-        }
-        for Base { name, manifest } in catalog.bases.iter().filter(|it| is_recent(it.manifest.mark)) {
-            self.add(name.path(number, layout::MANIFEST), name.index, manifest.epoch);
-        }
-        let names = catalog.chunks.iter().map(|(name, _)| *name);
-        let chunks: Vec<ChunkName> = names.take_while(|name| name.first <= base.index + 1).collect();
-        let chunks: Vec<_> = catalog::overlaps(&chunks).collect();
-        // Only a request tells two logs apart, so the chunks before the base are read back to a term that has one.
-        let mut lacks_request = true;
-        for (name, overlaps) in chunks.into_iter().rev() {
-            let is_earlier = name.last <= base.index;
-            if is_earlier && !(is_recent(name.end()) && (overlaps || lacks_request)) {
-                continue;
-            }
-            let epoch = match Chunk::read(store, (number, catalog.timeline.id), name) {
-                Ok(chunk) => chunk.header.epoch,
-                Err(error) if is_damage(&error) => None,
-                Err(error) => return Err(error),
-            };
-            lacks_request &= !is_earlier || epoch.is_some_and(|it| it.mark.0 == 0 || it.first_index == name.last);
-            self.add(name.path(number), name.last, epoch);
-        }
-        Ok(())
-    }
-
     fn add(&mut self, path: String, index: u64, epoch: Option<Epoch>) {
         let Some(mut epoch) = epoch else { return };
         // An object that ends at the start of a term does not contain the term's first request.

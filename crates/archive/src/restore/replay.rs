@@ -198,8 +198,8 @@ impl<'a> Replay<'a> {
         }
         let after = self.start.max(name.first - 1);
         self.overlaps.compare(after, known, sum).map_err(|good| {
-            let cause = format!("its entries {} to {known} differ from those of an overlapping chunk; two clusters may have used this URL", after + 1);
-            Fault::Halt(Halt { error: Error::corrupt(&chunk.path, cause), good: Some(good) })
+            let other = format!("an overlapping chunk with entries {} to {known}", after + 1);
+            Fault::Halt(Halt { error: Error::Forked { one: chunk.path.clone(), other }, good: Some(good) })
         })?;
 
         if mode == Mode::Compare {

@@ -6,7 +6,7 @@ use cetera_state::{State, StateHash};
 
 use super::archive::{Archive, gaps, has_lost_its_bases};
 use super::base;
-use super::fork::{self, Witnesses};
+use super::fork::{Importer, Witnesses};
 use super::reader::{Counts, Reader, explain, is_damage};
 use super::replay::{Halt, Replay};
 use crate::catalog::{Base, Catalog, Window};
@@ -29,7 +29,7 @@ pub fn verify(reader: &Reader, archive: &Archive, catalog: &Catalog) -> Result<V
     reader.observer.timeline(catalog.number, &catalog.timeline);
     let problems = catalog.problems.iter().map(Error::to_string).collect();
     let verified = Verified { problems, ..Verified::default() };
-    let mut run = Run { reader, archive, catalog, refused: Witnesses::default(), verified };
+    let mut run = Run { reader, archive, catalog, importer: Importer::default(), verified };
     let result = run.timeline();
     reader.clear_scratch();
     result.map(|()| run.verified)
@@ -39,7 +39,7 @@ struct Run<'a> {
     reader: &'a Reader<'a>,
     archive: &'a Archive,
     catalog: &'a Catalog,
-    refused: Witnesses,
+    importer: Importer,
     verified: Verified,
 }
 
@@ -159,7 +159,7 @@ impl Run<'_> {
 
     /// Imports a base. The inner error is its damage, or `None` if retention has deleted it.
     fn import(&mut self, base: &Base) -> Result<Result<(State, Witnesses), Option<Error>>, Error> {
-        match fork::import(self.reader, self.catalog, base, &mut self.refused) {
+        match self.importer.import(self.reader, self.catalog, base) {
             Ok(imported) => Ok(Ok(imported)),
             Err(error) if !is_damage(&error) => Err(error),
             Err(error) => Ok(Err((!self.was_pruned(&error, base.manifest.mark)?).then_some(error))),

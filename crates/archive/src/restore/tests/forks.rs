@@ -110,6 +110,34 @@ fn a_fork_in_an_earlier_term_is_found_from_the_base() {
 }
 
 #[test]
+fn a_chunk_beside_a_gap_disputes_the_log_on_the_other_side() {
+    for is_earlier in [true, false] {
+        let (mut original, mut copy) = diverging();
+        let (first, last) = if is_earlier { (12, 13) } else { (17, 18) };
+        write(&mut original, "original", last - 12);
+        let own = original.chunk(first, last, |header, _| header.epoch = epoch(&original));
+        write(&mut copy, "copy", if is_earlier { 4 } else { 2 });
+        let ranges = if is_earlier { [(15, 15), (16, 16)] } else { [(12, 13), (14, 14)] };
+        for (first, last) in ranges {
+            copy.chunk(first, last, |header, _| header.epoch = epoch(&copy));
+        }
+        copy.base();
+        copy.assert_fails(Revision(copy.cluster.export().view.revision()), &[FORKED, &own]);
+    }
+}
+
+#[test]
+fn an_error_that_offers_points_warns_of_a_fork() {
+    let (mut original, mut copy) = diverging();
+    write(&mut copy, "copy", 1);
+    chunk(&copy);
+    write(&mut original, "original", 3);
+    chunk(&original);
+    assert!(original.restore_from(None, Revision(99)).is_err());
+    original.assert_warned(FORKED);
+}
+
+#[test]
 fn a_base_long_after_the_copy_left_is_restored() {
     let (mut original, mut copy) = diverging();
     write(&mut copy, "copy", 1);

@@ -179,7 +179,7 @@ fn a_forked_log_is_not_restored_past_the_fork() {
     (0..12).for_each(|_| _ = copy.cluster.put("copy", ""));
     copy.mark();
     copy.chunk(9, 14, |_, _| {});
-    fixture.assert_fails(Revision(8), &["differ from those of an overlapping chunk", "--to-revision 7)"]);
+    fixture.assert_fails(Revision(8), &["an overlapping chunk", "come from different logs", "--to-revision 7)"]);
 }
 
 #[test]
