@@ -3,6 +3,7 @@
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 
 use super::{Mode, Node};
+use crate::conditions::Condition;
 use crate::nospace::db_bytes;
 
 const NO_SPACE: i32 = AlarmType::Nospace as i32;
@@ -28,10 +29,13 @@ impl Node {
         self.group.propose(requests).is_ok()
     }
 
-    /// Returns the members whose alarm this member must clear: itself and, if it leads, any inactive members.
+    /// Returns the members whose alarm this member must clear: itself and, if it leads, those that cannot clear
+    /// their own. A fenced member proposes nothing, and a silent one does not apply the compaction that frees space.
     fn alarmed(&self) -> Vec<u64> {
-        let is_running =
-            |id| self.as_leader.progress.iter().any(|progress| progress.member == id && progress.is_active);
+        let is_running = |id| {
+            self.as_leader.progress.iter().any(|progress| progress.member == id && progress.is_active)
+                && !self.conditions_of(id).iter().any(|it| it == Condition::Fenced || it.row().is_silent)
+        };
         let is_responsible_for = |id| id == self.config.member_id || (self.leads() && !is_running(id));
         let alarms = self.state.alarms();
         alarms

@@ -67,6 +67,24 @@ fn the_leader_clears_the_alarm_of_an_absent_member() {
     assert!(alarmed(&cluster, other).is_empty());
 }
 
+#[test]
+fn the_leader_clears_the_alarm_of_a_fenced_member() {
+    let (mut cluster, leader) = full(3);
+    let fenced = (leader + 1) % 3;
+    cluster.put(leader, "victim", "a value of its own");
+    raise(&mut cluster, fenced, fenced);
+    cluster.tick(2);
+    cluster.lose_snapshots = true;
+    cluster.rot(fenced, "a value of its own");
+    assert!(cluster.published(fenced).view.kv(b"victim", 0).is_err());
+    cluster.tick(SETTLES);
+    assert_eq!(alarmed(&cluster, leader), [fenced as u64 + 1], "there is no room yet");
+    cluster.compact(leader);
+    cluster.tick(SETTLES);
+    assert!(cluster.published(fenced).fenced);
+    assert!(alarmed(&cluster, leader).is_empty());
+}
+
 /// A member that is to wait for a command is not overruled by its leader.
 #[test]
 fn an_alarm_stays_if_its_member_disables_automatic_clearing() {
