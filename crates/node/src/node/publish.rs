@@ -75,6 +75,8 @@ impl Node {
         let of_voters = self.space.voters_quota.map(|(bytes, _)| bytes);
         let own = self.config.quota_bytes.filter(|_| of_voters.is_none() || !is_replica_id(self.config.member_id));
         let quota = own.into_iter().chain(of_voters).min();
+        let is_waiting = u64::from(self.disks.own().latency_ms) >= self.config.request_timeout_ms();
+        let is_log_blocked = self.space.account.is_log_blocked();
         Facts {
             is_reverted: self.standing == Standing::Reverted,
             has_rival: self.evidence.has_rival,
@@ -82,15 +84,16 @@ impl Node {
             is_quota_full: quota.is_some_and(|it| db_bytes(&self.state) + SMALL_PUT_BYTES >= it),
             is_disk_full: self.disks.is_full && !is_injected(Bug::HealthyWithFullDisk),
             has_rejoined_full: self.disks.is_full && self.has_rejoined(),
-            is_behind_for_space: self.space.own.is_behind,
+            // Without a quorum that has room, a follower keeps the entries that its log cannot take, and they wait.
+            is_behind_for_space: self.space.own.is_behind
+                || is_waiting && is_log_blocked && self.disks.is_stalled && !self.leads(),
             snapshot_lacks_bytes: self.space.own.snapshot_lacks_bytes,
             can_reopen: self.space.can_reopen(self.now_ms),
             is_reclaiming: self.has_slices() || self.space.account.is_copying(),
             reserve_bytes: self.space.account.budget.reserve(),
             voters_quota: self.space.voters_quota,
             is_disk_slow: self.disks.is_slow(),
-            is_disk_hung: u64::from(self.disks.own().latency_ms) >= self.config.request_timeout_ms()
-                && !self.space.account.is_log_blocked(),
+            is_disk_hung: is_waiting && !is_log_blocked,
             drops_backup: self.as_leader.drops.backup && self.leads(),
             drops_compaction: self.as_leader.drops.compaction && self.leads(),
         }
