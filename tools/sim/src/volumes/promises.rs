@@ -99,17 +99,25 @@ impl Volumes {
     /// fit on no quorum's disks, and nothing can commit before it.
     fn excuse_if_blocked(&mut self, error: ScriptError) -> Step {
         // With copy-on-write, a new segment needs another block for its header.
-        let is_blocked = |voter| {
-            self.free_bytes(voter) < WAL_SEGMENT_BYTES + 4_096
-                && (self.script.world.hosts[voter].log_awaits_space()
-                    || self.conditions(voter).contains(Condition::DiskBehind)
-                    || self.conditions(voter).contains(Condition::SnapshotSpace))
+        let lacks_segment = |voter| self.free_bytes(voter) < WAL_SEGMENT_BYTES + 4_096;
+        let is_blocked = |voter: usize| {
+            let conditions = self.conditions(voter);
+            let awaits_space =
+                self.script.world.hosts[voter].log_awaits_space() || conditions.contains(Condition::DiskBehind);
+            awaits_space && lacks_segment(voter)
+                || conditions.contains(Condition::SnapshotSpace) && (lacks_segment(voter) || self.lacks_store(voter))
         };
         if !self.is_sudden || !self.is_quorum(is_blocked) || !self.script.allowances().grant(Allowance::QuorumBlocked) {
             return Err(error);
         }
         self.note("quorum-blocked", error.0);
         Ok(())
+    }
+
+    /// Returns whether a member has no room for a copy of the leader's store.
+    fn lacks_store(&self, machine: usize) -> bool {
+        let leaders = self.script.world.hosts.iter().filter(|host| host.leads()).filter_map(|host| host.node());
+        leaders.map(|node| node.state().store().log().disk_bytes()).any(|bytes| self.free_bytes(machine) < bytes)
     }
 
     pub(super) fn probe(&mut self, machine: usize) -> Step<Outcome> {
