@@ -18,6 +18,9 @@ use crate::{Error, Store};
 /// An object that is this much older than a base no longer disputes it, because its cluster had left the timeline long
 /// before. A leader reviews the whole timeline at least this often.
 const SETTLED_MS: u64 = 600_000;
+/// Two logs can meet without a seam if objects were lost. At the default interval, this many chunks cover four times
+/// the period for which two clusters can share a timeline.
+const CHUNKS_BEFORE_BASE: usize = 16;
 
 /// An object that shows which log its writer had.
 #[derive(Clone)]
@@ -76,19 +79,11 @@ impl Importer {
             witnesses.add(name.path(number, layout::MANIFEST), name.index, manifest.epoch);
         }
         let names: Vec<_> = catalog.chunks.iter().map(|(name, _)| *name).collect();
-        let chunks: Vec<_> = catalog::seams(&names).collect();
-        // Only a request tells two logs apart, so the chunks before the base are read back to a term that has one.
-        let mut lacks_request = true;
-        for (name, is_seam) in chunks.into_iter().rev() {
-            let is_earlier = name.last <= base.index;
-            let is_needed = match is_earlier {
-                true => is_recent(name.end()) && (is_seam || lacks_request),
-                false => is_seam || name.first <= base.index + 1,
-            };
-            if is_needed {
-                let epoch = self.epoch_of(store, catalog, name)?;
-                lacks_request &= !is_earlier || epoch.is_some_and(|it| it.mark.0 == 0 || it.first_index == name.last);
-                witnesses.add(name.path(number), name.last, epoch);
+        let through_base = names.partition_point(|name| name.first <= base.index + 1);
+        let beside_base = through_base.saturating_sub(CHUNKS_BEFORE_BASE)..through_base;
+        for (position, (name, is_seam)) in catalog::seams(&names).enumerate() {
+            if (is_seam || beside_base.contains(&position)) && (name.last > base.index || is_recent(name.end())) {
+                witnesses.add(name.path(number), name.last, self.epoch_of(store, catalog, name)?);
             }
         }
         Ok(witnesses)

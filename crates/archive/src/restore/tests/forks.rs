@@ -127,6 +127,19 @@ fn a_chunk_beside_a_gap_disputes_the_log_on_the_other_side() {
 }
 
 #[test]
+fn two_logs_that_meet_without_a_seam_are_told_apart() {
+    let (mut original, mut copy) = diverging();
+    write(&mut original, "original", 1);
+    let own = chunk(&original);
+    write(&mut copy, "copy", 3);
+    for index in [14, 15] {
+        copy.chunk(index, index, |header, _| header.epoch = epoch(&copy));
+    }
+    copy.base();
+    copy.assert_fails(Latest, &[FORKED, &own]);
+}
+
+#[test]
 fn an_error_that_offers_points_warns_of_a_fork() {
     let (mut original, mut copy) = diverging();
     write(&mut copy, "copy", 1);
