@@ -166,12 +166,14 @@ impl Runbook {
     /// Leaves the store full until the leader has deleted a base that has expired.
     pub(super) fn fill_store(&mut self) -> Step {
         let Some(timeline) = self.await_timeline()? else { return Ok(()) };
-        let machines = self.cluster.machines.clone();
+        let (machines, now_us) = (self.cluster.machines.clone(), self.script.world.core.now_us);
         let backup = self.backup();
         let flags = machines.iter().filter_map(|machine| backup.flags[*machine].as_ref()).chain([&backup.usual]);
         let expires = flags.map(|flags| flags.options.retention_ms).all(|ms| (1..DAY_MS).contains(&ms));
         let bases = |backup: &Backup| backup.catalog(timeline).map(|catalog| catalog.bases).unwrap_or_default();
-        let newest = bases(backup).last().map_or(0, |base| base.name.index);
+        // A base that a wrong clock dated in the future has not expired, so the one before it stays.
+        let past = bases(backup).into_iter().filter(|it| it.manifest.mark.time_ms <= backup.clocks.true_ms(now_us));
+        let newest = past.map(|base| base.name.index).max().unwrap_or(0);
         if !expires || backup.lasting.write_once {
             return Ok(());
         }
