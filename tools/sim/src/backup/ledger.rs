@@ -61,6 +61,13 @@ impl Backup {
         })
     }
 
+    /// Returns whether a history has written to a timeline only in the time that a new leader needs to review it.
+    pub(crate) fn is_newcomer(&self, timeline: u32, history: usize) -> bool {
+        const REVIEW_MS: u64 = 20_000;
+        let wrote_ms = self.ledgers.get(&timeline).and_then(|ledger| ledger.writers.get(&history));
+        wrote_ms.is_none_or(|wrote_ms| *wrote_ms < self.truth.histories[&history].began_ms + REVIEW_MS)
+    }
+
     /// Returns whether a listing may have hidden objects of this timeline before this history first wrote to it.
     pub(crate) fn is_misinformed(&self, timeline: u32, history: usize) -> bool {
         self.ledgers.get(&timeline).is_some_and(|ledger| ledger.misinformed.contains(&history))

@@ -88,6 +88,11 @@ impl Backup {
             }
             Err(error) => error,
         };
+        // A cluster that starts on copied directories can inherit a timeline that had already forked.
+        let has_inherited_fork = problem.contains("come from different logs") && self.is_newcomer(number, history);
+        if !must_be_current && has_inherited_fork && self.allowances.grant(Allowance::ContestedClaim) {
+            return Ok(());
+        }
         if !must_be_current && (!status.archiving || self.has_rival(number, history)) {
             let (revision, catalog) = (head.mark.revision, self.catalog(number));
             let ends_in_gap = catalog.as_ref().is_some_and(|it| {
