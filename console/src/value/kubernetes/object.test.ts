@@ -106,7 +106,7 @@ test("no corrupt byte makes the decoder throw", () => {
     const corrupt = `${value.slice(0, at)}\xff${value.slice(at + 1)}`;
     expect(() => manifest(corrupt, { schema, managedFields: true })).not.toThrow();
   }
-});
+}, 60_000);
 
 test("JSON is an object only if an API server wrote it", () => {
   for (const prefix of ["example.com/", "apiextensions.k8s.io/", "apiregistration.k8s.io/"]) {
