@@ -240,10 +240,13 @@ impl Runbook {
         inject_bug(&self.plan);
         self.script.world.core.drops_reports = false;
         self.start(&self.cluster.machines.clone());
+        // A checkpoint hides how a member got its state, so the members cannot prove which side is right. With a scarce
+        // log, the damaged members may release the entries that the intact one needs before it can lead.
+        let options = &self.script.world.core.options;
+        let may_need_operator = options.checkpoint_log_bytes < NO_CHECKPOINTS || options.has_scarce_log();
         match self.await_repair() {
             Ok(()) => self.script.world.core.checks.set_diverged(intact, false),
-            // A checkpoint hides how a member got its state, so the members cannot prove which side is right.
-            Err(_) if self.script.world.core.options.checkpoint_log_bytes < NO_CHECKPOINTS => {
+            Err(_) if may_need_operator => {
                 self.note("left-to-operator", intact);
                 self.verify_divergence_reported(intact)?;
                 self.release(&self.cluster.machines.clone());
