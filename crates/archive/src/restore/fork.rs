@@ -15,8 +15,8 @@ use crate::layout::{self, ChunkName};
 use crate::records::{Epoch, Hex, Mark};
 use crate::{Error, Store};
 
-/// An object that is this much older than a base no longer disputes it, because its cluster had left the timeline long
-/// before. A leader reviews the whole timeline at least this often.
+/// An object that is this much older than a base does not dispute it. A leader reviews the whole timeline at least
+/// this often, and leaves one that has forked.
 const SETTLED_MS: u64 = 600_000;
 /// Two logs can meet without a seam if objects were lost. At the default interval, this many chunks cover four times
 /// the period for which two clusters can share a timeline.
