@@ -655,6 +655,11 @@ pub struct HistoryStamp {
     pub archived_term: u64,
     #[prost(uint64, tag = "13")]
     pub archived_index: u64,
+    /// The last term before `epoch` that has a request, and its last index. Older releases send neither.
+    #[prost(message, optional, tag = "14")]
+    pub earlier_epoch: ::core::option::Option<Epoch>,
+    #[prost(uint64, tag = "15")]
+    pub earlier_index: u64,
 }
 /// The applied entries of one term.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

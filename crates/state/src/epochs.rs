@@ -70,6 +70,13 @@ impl Epochs {
         self.0.last().copied()
     }
 
+    /// Returns the last epoch before the current one that has a request, and its last index. The current epoch alone
+    /// does not identify a log: two forks can begin the same term at the same index, and one of them may still be idle.
+    pub fn earlier(&self) -> Option<(Epoch, u64)> {
+        let pair = self.0.windows(2).rfind(|pair| pair[0].mark != 0)?;
+        Some((pair[0], pair[1].first_index.saturating_sub(1)))
+    }
+
     /// Returns the epochs that began at or before `index`, oldest first.
     pub fn through(&self, index: u64) -> &[Epoch] {
         &self.0[..self.0.partition_point(|epoch| epoch.first_index <= index)]
@@ -149,6 +156,16 @@ mod tests {
         ] {
             assert!(epochs.contradict(20, &theirs, applied), "{theirs:?} through {applied}");
         }
+    }
+
+    #[test]
+    fn the_earlier_epoch_is_the_last_finished_one_with_a_request() {
+        let mut epochs = epochs();
+        assert_eq!(epochs.earlier(), Some((epochs.0[0], 9)));
+        epochs.begin(6, 21);
+        epochs.begin(7, 22);
+        assert_eq!(epochs.earlier(), Some((epochs.0[1], 20)));
+        assert_eq!(Epochs::only(epochs.0[0]).earlier(), None);
     }
 
     #[test]

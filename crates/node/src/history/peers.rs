@@ -93,12 +93,15 @@ impl Peers {
     pub(crate) fn stamp(&self, member: u64, state: &State) -> HistoryStamp {
         // Only one of the two members can detect these, so it must tell the other.
         let one_sided = matches!(self.conflicts.get(&member), Some((Conflict::DataLost | Conflict::Forked, _)));
+        let (earlier_epoch, earlier_index) = state.epochs().earlier().unzip();
         HistoryStamp {
             origin: self.history.origin,
             id: self.history.id,
             branch: self.history.branch,
             epoch: state.epochs().current(),
             applied_index: state.applied_index(),
+            earlier_epoch,
+            earlier_index: earlier_index.unwrap_or(0),
             // A removal erases the client URLs, which must not release a wiped member to bootstrap or adopt this ID.
             receiver_started: self.started.contains(&member)
                 || state.membership().removed().contains(&member)
@@ -160,18 +163,20 @@ impl Peers {
         }
         let conflict = self.history.conflict_with(History::of(stamp));
         let Some(stamp) = stamp.filter(|_| conflict.is_none()) else { return conflict };
-        let contradicts = |epoch: Epoch| {
+        let contradicts = |epoch: Option<Epoch>, last_index: u64| {
+            let Some(epoch) = epoch else { return false };
             // A state from etcd or an older release has no epochs until the next term.
             let overlaps_term = state.epochs().current().is_none()
                 && (1..epoch.term).contains(&state.applied_term())
                 && epoch.first_index <= state.applied_index();
             overlaps_term
-                || state.epochs().contradict(state.applied_index(), &epoch, stamp.applied_index)
+                || state.epochs().contradict(state.applied_index(), &epoch, last_index)
                 || self.logged.dispute_term(&epoch)
         };
         if stamp.receiver_started && !self.history.is_decided() {
             Some(Conflict::DataLost)
-        } else if stamp.epoch.is_some_and(contradicts) {
+        } else if contradicts(stamp.epoch, stamp.applied_index) || contradicts(stamp.earlier_epoch, stamp.earlier_index)
+        {
             Some(Conflict::Forked)
         } else {
             stamp.receiver_rejected.then_some(Conflict::Reported)

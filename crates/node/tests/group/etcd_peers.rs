@@ -22,6 +22,8 @@ const STAMP: HistoryStamp = HistoryStamp {
     awaits_archive: false,
     archived_term: 0,
     archived_index: 0,
+    earlier_epoch: None,
+    earlier_index: 0,
 };
 
 /// Returns three migrating members, the leader and a follower.

@@ -370,6 +370,35 @@ fn a_majority_on_old_copies_does_not_overwrite_the_newer_member() {
 }
 
 #[test]
+fn forks_that_begin_the_same_term_at_the_same_index_stay_apart() {
+    let write_and_elect = |cluster: &mut Cluster, key| {
+        let leader = cluster.elect(None);
+        cluster.put(leader, key, "written");
+        cluster.tick(3);
+        cluster.transfer(leader, Some(usize::from(leader == 0)));
+        cluster.tick(seconds(2));
+        cluster.published(0).epoch.expect("an epoch")
+    };
+    let mut cluster = Cluster::new(3);
+    serve(&mut cluster, &[0, 1, 2], "a");
+    (0..3).for_each(|at| cluster.crash(at));
+    let copies: Vec<MemoryVfs> = cluster.hosts.iter().take(2).map(|host| host.vfs.crash(0)).collect();
+    cluster.restart();
+    let original = write_and_elect(&mut cluster, "old");
+    (0..3).for_each(|at| cluster.crash(at));
+    for (at, copy) in copies.into_iter().enumerate() {
+        cluster.hosts[at].vfs = copy;
+        cluster.start(at);
+    }
+    assert_eq!(write_and_elect(&mut cluster, "new"), original);
+
+    cluster.start(2);
+    run_unfenced(&mut cluster);
+    assert_eq!((keys(&cluster, 0), keys(&cluster, 2)), (vec!["a", "new"], vec!["a", "old"]));
+    assert_eq!(isolated(&cluster), [2]);
+}
+
+#[test]
 fn a_majority_on_live_copies_does_not_replace_the_last_write() {
     for stops_cleanly in [false, true] {
         let mut cluster = Cluster::new(3);
