@@ -33,6 +33,10 @@ pub(crate) struct Ledger {
     head: Option<(u64, bool)>,
     /// Since when its uploads have been encrypted. The outer value is `None` before the first upload.
     encrypted_ms: Option<Option<u64>>,
+    /// Whether the last head says that its leader does not encrypt. Only a listing then reveals an encrypted chunk.
+    has_plain_head: bool,
+    /// When each member last received a listing that may have been incomplete.
+    misled_ms: BTreeMap<usize, u64>,
 }
 
 /// The member that changed an object.
@@ -74,9 +78,11 @@ impl Backup {
     }
 
     /// Records that a member of `history` has listed a directory.
-    pub(crate) fn listed(&mut self, dir: &str, history: usize) {
+    pub(crate) fn listed(&mut self, dir: &str, machine: usize, history: usize, now_ms: u64) {
         let ledger = dir.split_once('/').and_then(|(number, _)| self.ledgers.get_mut(&number.parse().ok()?));
-        if let Some(ledger) = ledger.filter(|it| self.omits_objects && !it.writers.contains_key(&history)) {
+        let Some(ledger) = ledger.filter(|_| self.omits_objects) else { return };
+        ledger.misled_ms.insert(machine, now_ms);
+        if !ledger.writers.contains_key(&history) {
             ledger.misinformed.insert(history);
         }
     }
@@ -105,6 +111,7 @@ impl Backup {
         if claimed.is_none() && chunk.is_none() && base.is_none() {
             let head = records::read::<Head>(&self.store.fork(), path).ok().flatten();
             let position = head.as_ref().map(|head| (head.mark.index, head.restorable));
+            ledger.has_plain_head = head.as_ref().is_some_and(|head| head.encrypted == Some(false));
             ledger.version += u64::from(std::mem::replace(&mut ledger.head, position) != position);
             return head.filter(|_| !self.is_varied).map_or(Ok(()), |head| self.check_head(number, &head));
         }
@@ -136,9 +143,11 @@ impl Backup {
     /// A timeline without data continues the encryption of the one before it.
     fn check_plaintext(&mut self, number: u32, writer: Writer) -> Result<(), String> {
         let encrypted_ms = self.ledgers.range(..=number).rev().find_map(|(_, ledger)| ledger.encrypted_ms).flatten();
-        self.ledgers.entry(number).or_default().encrypted_ms = Some(None);
+        let ledger = self.ledgers.entry(number).or_default();
+        ledger.encrypted_ms = Some(None);
+        let was_hidden = ledger.has_plain_head && ledger.misled_ms.get(&writer.machine) >= Some(&writer.informed_ms);
         let is_intended = self.flags[writer.machine].as_ref().is_some_and(|flags| flags.options.allows_plaintext);
-        match encrypted_ms.is_some_and(|since_ms| since_ms < writer.informed_ms) && !is_intended {
+        match encrypted_ms.is_some_and(|since_ms| since_ms < writer.informed_ms) && !is_intended && !was_hidden {
             true => Err("the encrypted archive contains plain text".to_owned()),
             false => Ok(()),
         }

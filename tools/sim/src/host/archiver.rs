@@ -181,7 +181,7 @@ impl Host {
             Wait::Read => return self.send(Event::Read(vec![ticket]), core),
             Wait::Export => return self.send(Event::ExportLogged(ticket), core),
             Wait::Response { verb: "list", path, .. } => {
-                backup.listed(&path, core.checks.history_of(machine));
+                backup.listed(&path, machine, core.checks.history_of(machine), now_ms);
                 backup.delay_us()
             }
             Wait::Request | Wait::Response { changed: false, .. } => backup.delay_us(),
