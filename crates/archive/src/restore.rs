@@ -24,6 +24,7 @@ use cetera_state::{State, StateExport};
 
 pub use self::{
     archive::{Archive, Gap, gaps, time_text},
+    fork::find_fork,
     member::{Created, create_member, create_member_at, create_member_from},
     reader::{Counts, Observer, Phase, Reader, TEMP_DIR_ADVICE},
     select::Target,
@@ -95,11 +96,8 @@ fn warn_of_forks(reader: &Reader, catalogs: &[Catalog], error: &Error) {
         return;
     }
     for catalog in catalogs {
-        let Ok(found) = fork::find(reader.store, catalog) else { return };
-        if let Some(fork) = found {
-            let number = catalog.number;
-            reader.observer.warn(format!("only the points of timeline {number} before a fork can be restored: {fork}"));
-        }
+        let Ok(found) = find_fork(reader.store, catalog) else { return };
+        found.into_iter().for_each(|fork| reader.observer.warn(fork.to_string()));
     }
 }
 

@@ -103,13 +103,17 @@ impl Importer {
     }
 }
 
-/// Returns a fork that the records of a timeline show, without importing a base.
-pub(super) fn find(store: &dyn Store, catalog: &Catalog) -> Result<Option<Error>, Error> {
+/// Describes a fork that the records of a timeline show, without importing a base. The timeline's windows ignore it.
+pub fn find_fork(store: &dyn Store, catalog: &Catalog) -> Result<Option<Error>, Error> {
     let Witnesses { objects, .. } = Importer::default().witnesses(store, catalog, Mark::default())?;
     Ok(objects.iter().find_map(|one| {
         let epochs = Epochs::only(one.epoch.into());
         let other = objects.iter().find(|it| epochs.contradict(one.index, &it.epoch.into(), it.index))?;
-        Some(Error::Forked { one: one.path.clone(), other: other.path.clone() })
+        let fork = Error::Forked { one: one.path.clone(), other: other.path.clone() };
+        Some(Error::other(format!(
+            "only the points of timeline {} before a fork can be restored: {fork}",
+            catalog.number
+        )))
     }))
 }
 

@@ -29,8 +29,9 @@ pub fn verify(reader: &Reader, archive: &Archive, catalog: &Catalog) -> Result<V
     reader.observer.timeline(catalog.number, &catalog.timeline);
     let problems = catalog.problems.iter().map(Error::to_string).collect();
     let verified = Verified { problems, ..Verified::default() };
-    let mut run = Run { reader, archive, catalog, importer: Importer::default(), verified };
+    let mut run = Run { reader, archive, catalog, importer: Importer::default(), verified, unfinished: Vec::new() };
     let result = run.timeline();
+    run.finish_reports(None);
     reader.clear_scratch();
     result.map(|()| run.verified)
 }
@@ -41,6 +42,8 @@ struct Run<'a> {
     catalog: &'a Catalog,
     importer: Importer,
     verified: Verified,
+    /// The positions of the problems that no restorable point has followed yet, each with the last point before it.
+    unfinished: Vec<(usize, Option<Mark>)>,
 }
 
 impl Run<'_> {
@@ -65,7 +68,7 @@ impl Run<'_> {
             self.window(window)?;
             match gaps.iter().find(|gap| gap.after == window.to) {
                 Some(gap) if gap.is_pending => self.reader.observer.warn(format!("timeline {number}: {gap}")),
-                Some(gap) => self.report(&format!("gap: {gap}"), (!gap.is_tail).then_some(gap.until)),
+                Some(gap) => self.report(format!("gap: {gap}")),
                 None => {}
             }
         }
@@ -88,12 +91,13 @@ impl Run<'_> {
         loop {
             let reached = match self.import(start)? {
                 Ok(imported) => {
+                    self.finish_reports(Some(start.manifest.mark));
                     self.verified.counts.bases += u64::from(start.name == bases[0].name);
                     self.replay(imported, &start.manifest, window, &mut rest)?
                 }
                 Err(error) => {
                     if let Some(error) = error {
-                        self.report(&explain(&error), rest.first().map(|(base, _)| base.manifest.mark));
+                        self.report(explain(&error));
                     }
                     false
                 }
@@ -150,7 +154,7 @@ impl Run<'_> {
                 if !self.was_pruned(&error, good.unwrap_or(start))? {
                     self.verified.latest =
                         good.map(|good| Mark { revision: good.revision.min(window.to.revision), ..good });
-                    self.report(&explain(&error), later.first().map(|(base, _)| base.manifest.mark));
+                    self.report(explain(&error));
                 }
             }
         }
@@ -186,10 +190,18 @@ impl Run<'_> {
         Ok(pruned)
     }
 
-    /// Records a problem that makes the points between the last good one and `next` unrestorable.
-    fn report(&mut self, problem: &str, next: Option<Mark>) {
+    /// Records a problem that makes the points after the last good one unrestorable.
+    fn report(&mut self, problem: String) {
+        self.unfinished.push((self.verified.problems.len(), self.verified.latest));
+        self.verified.problems.push(problem);
+    }
+
+    /// Adds the nearest restorable points to the recent problems. `next` is a base that has been imported.
+    fn finish_reports(&mut self, next: Option<Mark>) {
         let point = |mark| (self.catalog.number, mark);
-        let nearest = self.archive.nearest(self.verified.latest.map(point), next.map(point));
-        self.verified.problems.push(format!("{problem}; {nearest}"));
+        for (position, before) in self.unfinished.drain(..) {
+            let nearest = self.archive.nearest(before.map(point), next.map(point));
+            self.verified.problems[position] += &format!("; {nearest}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Implements `cetera backup list`, which shows the timelines with their restorable windows and gaps.
 
 use cetera_archive::catalog::{Base, Catalog, Window};
-use cetera_archive::restore::{Gap, gaps, time_text};
+use cetera_archive::restore::{Gap, find_fork, gaps, time_text};
 use cetera_args::exit::Exit;
 use cetera_args::{Command, Invocation};
 use serde_json::{Value, json};
@@ -12,13 +12,17 @@ use super::session::Session;
 pub(super) const COMMAND: Command = Command {
     long: "Show each timeline with its restorable windows, gaps, bases and size.
 
-This reads only names and manifests, and needs no key. Use verify to check the data.",
+This reads names, manifests and the few chunks that can reveal a fork, and needs no key. Use verify to check the data.",
     ..Command::new("list URL", "Show the restorable windows and gaps", run)
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
-    let archive = session.load()?;
+    let mut archive = session.load()?;
+    for catalog in archive.catalogs.iter_mut().filter(|it| session.timeline.is_none_or(|number| number == it.number)) {
+        let fork = find_fork(&session.store, catalog).unwrap_or_else(Some);
+        catalog.problems.extend(fork);
+    }
     let catalogs = archive.select(session.timeline)?;
     let unreadable = || archive.unreadable.iter().filter(|_| session.timeline.is_none());
     let mut sections: Vec<_> = catalogs.iter().map(text).collect();

@@ -32,7 +32,7 @@ pub(super) struct Session {
     /// The warnings so far, which have also been printed on stderr.
     pub(super) warnings: RefCell<Vec<String>>,
     location: Location,
-    store: Prefetch,
+    pub(super) store: Prefetch,
     cipher: Option<Arc<dyn Cipher>>,
     /// The time spent replaying, and the start of the replay in progress.
     replay_time: Cell<(Duration, Option<Instant>)>,

@@ -122,7 +122,10 @@ fn a_chunk_beside_a_gap_disputes_the_log_on_the_other_side() {
             copy.chunk(first, last, |header, _| header.epoch = epoch(&copy));
         }
         copy.base();
-        copy.assert_fails(Revision(copy.cluster.export().view.revision()), &[FORKED, &own]);
+        let revision = copy.cluster.export().view.revision();
+        copy.assert_fails(Revision(revision), &[FORKED, &own]);
+        let (problems, offer) = (copy.verify().problems, format!("--to-revision {revision}"));
+        assert!(!problems.is_empty() && problems.iter().all(|it| !it.contains(&offer)), "{problems:?}");
     }
 }
 
