@@ -190,6 +190,9 @@ pub struct Head {
     /// Whether this cluster started empty, and found the archive with that cluster's data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unrestored: bool,
+    /// Whether a copy of this cluster has written another timeline at the same time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_twin: bool,
 }
 
 /// States that a timeline has taken over the archive from all earlier ones. See [`crate::succession`].

@@ -7,6 +7,8 @@
 //!   inherit the archive when the owner dies.
 //! - Any other timeline is a *contender*. Once the contenders before it have stayed silent for long enough, its leader
 //!   writes an [`Owner`] record, which ends their claim.
+//! - Two timelines are *twins* if a cluster and its copy wrote them at the same time. Nothing shows which of them is the
+//!   original, so a restore without options returns neither.
 
 use cetera_node::history::History;
 
@@ -42,6 +44,12 @@ impl Claim<'_> {
     /// Returns whether this timeline has all writes of `older`, or has given them up by taking over the archive.
     pub(crate) fn supersedes(&self, older: &Claim) -> bool {
         !older.has_outlived(self) && (self.is_owner || self.record_of(older).is_none_or(|it| !it.is_ahead))
+    }
+
+    fn has_history_of(&self, other: &Claim) -> bool {
+        let histories = History::parse(&self.timeline.history).zip(History::parse(&other.timeline.history));
+        self.timeline.cluster_id == other.timeline.cluster_id
+            && histories.is_some_and(|(own, other)| own.conflict_with(other).is_none())
     }
 
     /// Returns whether this timeline's head was written after `newer` began.
@@ -89,6 +97,18 @@ impl Succession {
         }
         Self { guests, contenders }
     }
+}
+
+/// Returns the position of a twin of the timeline at `own`. The search goes back to the previous owner.
+pub(crate) fn twin(claims: &[Claim], own: usize) -> Option<usize> {
+    let first = claims[..own].iter().rposition(|claim| claim.is_owner).unwrap_or(0);
+    (first..claims.len()).filter(|other| *other != own).find(|&other| {
+        let (older, newer) = (&claims[own.min(other)], &claims[own.max(other)]);
+        newer.timeline.cause == Cause::Rollback
+            && newer.record_of(older).is_some()
+            && newer.has_history_of(older)
+            && older.has_outlived(newer)
+    })
 }
 
 /// Returns whether a timeline has an intact [`Owner`] record.

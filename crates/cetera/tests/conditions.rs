@@ -43,6 +43,8 @@ scenarios! {
     #[cfg(feature = "backup")]
     backup::an_archive_is_misused: AutoRestoreBlocked, BackupFailing, Outdated, BackupForeign, EndpointsDisagree;
     #[cfg(feature = "backup")]
+    backup::a_copy_shares_the_archive: BackupAmbiguous;
+    #[cfg(feature = "backup")]
     backup::a_leader_lacks_flags: FlagsDiffer, BackupStopped, CompactionStopped;
     #[cfg(feature = "backup")]
     backup::the_volume_is_mounted_late: BackupMissing;

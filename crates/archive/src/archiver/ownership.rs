@@ -34,7 +34,8 @@ struct Entry {
     is_owner: bool,
 }
 
-/// The timelines in ascending order, from the last owner that precedes or is the member's newest timeline.
+/// The timelines in ascending order, from the last owner that precedes or is the member's newest timeline. If that
+/// timeline may have an older twin, the owner precedes it.
 struct Entries(Vec<Entry>);
 
 impl Entries {
@@ -46,9 +47,10 @@ impl Entries {
             let Some(timeline) = timeline.filter(|timeline| timeline.format == FORMAT) else { continue };
             let (relation, is_owner) =
                 (relation(&timeline, published), succession::is_owner(store, number, &timeline)?);
+            let may_be_twin = lacks_own && timeline.cause == Cause::Rollback;
             entries.push(Entry { number, timeline, relation, head: None, is_owner });
             lacks_own &= relation != Relation::Own;
-            if is_owner && !lacks_own {
+            if is_owner && !lacks_own && !may_be_twin {
                 break;
             }
         }
@@ -177,6 +179,7 @@ impl Archiver {
             && tenure.timeline.cause == Cause::Bootstrap
             && self.source.published().history.history.has_started_empty();
         let place = contenders.iter().position(|at| Some(*at) == own);
+        let has_twin = own.is_some_and(|own| succession::twin(&claims, own).is_some());
         let mut is_default = false;
         ownership.review_at = now + REVIEW_INTERVAL_MS;
         if let Some((own, place)) = own.zip(place) {
@@ -188,7 +191,7 @@ impl Archiver {
                 self.take_over(tenure, &claims, own)?;
             }
             let is_owner = is_due || claims[own].is_owner;
-            is_default = place + 1 == contenders.len() && (is_owner || is_undisputed(&claims, own));
+            is_default = !has_twin && place + 1 == contenders.len() && (is_owner || is_undisputed(&claims, own));
             if !is_owner {
                 ownership.review_at = now;
             }
@@ -196,7 +199,7 @@ impl Archiver {
         let mut shared = self.shared();
         let Some(Tenure { head, number, .. }) = shared.tenure_in(tenure.run) else { return Ok(true) };
         head.contested = !is_default && !is_injected(Bug::RestorableAsGuest);
-        head.unrestored = is_unrestored;
+        (head.unrestored, head.has_twin) = (is_unrestored, has_twin);
         if !std::mem::replace(&mut head.guest, place.is_none()) && place.is_none() {
             let restore =
                 if is_unrestored { "restore the archive if this cluster should have its data, or " } else { "" };

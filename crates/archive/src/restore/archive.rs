@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::catalog::{self, Catalog};
 use crate::records::{self, Cause, FORMAT, Hex, Manifest, Mark, Timeline};
-use crate::succession::{Claim, SKEW_MS_MAX, Succession, silence_ms};
+use crate::succession::{self, Claim, SKEW_MS_MAX, Succession, silence_ms};
 use crate::{Error, Store, layout};
 
 /// A listing is not atomic, so one that races with an upload or a cleanup can show a gap that never existed. It is
@@ -84,6 +84,13 @@ impl Archive {
         }
         let claims: Vec<_> = self.catalogs.iter().map(Catalog::claim).collect();
         Succession::of(&claims).contenders.into_iter().map(|at| &self.catalogs[at]).collect()
+    }
+
+    /// Returns a timeline that a copy of the same cluster wrote at the same time as `catalog`.
+    pub(super) fn twin_of(&self, catalog: &Catalog) -> Option<&Catalog> {
+        let claims: Vec<_> = self.catalogs.iter().map(Catalog::claim).collect();
+        let own = self.catalogs.iter().position(|it| it.number == catalog.number)?;
+        succession::twin(&claims, own).map(|at| &self.catalogs[at])
     }
 
     /// Returns how much longer the owner must stay silent before the newest contender counts as its successor. Until

@@ -18,7 +18,8 @@ pub(super) fn choose<'a>(
     observer: &dyn Observer,
 ) -> Result<&'a Catalog, Error> {
     let mut allowed: Vec<&Catalog> = archive.select(timeline)?.iter().collect();
-    if timeline.is_none() && target == Target::Latest {
+    let is_default = timeline.is_none() && target == Target::Latest;
+    if is_default {
         allowed = archive.contenders();
         warn_of_others(archive, &allowed, observer);
     }
@@ -30,6 +31,13 @@ pub(super) fn choose<'a>(
         return Err(outside(archive, &allowed, target, observer));
     };
     let number = chosen.number;
+    if is_default && let Some(twin) = archive.twin_of(chosen) {
+        let mut twins = [chosen, twin];
+        twins.sort_by_key(|it| it.number);
+        let [one, other] = twins.map(|it| it.number);
+        let doubt = format!("a cluster and its copy wrote timelines {one} and {other} at the same time");
+        return Err(Error::other(format!("{doubt}; choose one:{}", choices(&twins))));
+    }
     let others = allowed.iter().rev().filter(|other| other.number != number);
     let rivals: Vec<_> = others.filter_map(|other| Some((other, doubt(chosen, other, target)?))).collect();
     let unread = unreadable().find(|(later, _)| *later > number && target == Target::Latest);

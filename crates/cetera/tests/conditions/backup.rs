@@ -61,6 +61,28 @@ pub(super) fn an_archive_is_misused(trial: &mut Trial) {
     trial.clears(member, &[C::EndpointsDisagree]);
 }
 
+pub(super) fn a_copy_shares_the_archive(trial: &mut Trial) {
+    let (cluster, copy) = (prepare(1, &FLAGS[1..]), prepare(1, &FLAGS[1..]));
+    let (member, url) = (&cluster[0], url_flag(&cluster));
+    archive_a_write(member.start_with(&[&url]));
+    eventually("the owner's record", || fs::metadata(cluster.dir.path().join("backup/00000001/owner.json")));
+    member.stop();
+    let [data, archive] = ["copy", "archive"].map(|name| copy.dir.path().join(name));
+    succeed(Command::new("cp").arg("-a").arg(member.data_dir()).arg(&data));
+    succeed(Command::new("cp").arg("-a").arg(cluster.dir.path().join("backup")).arg(&archive));
+    // Each must start before it can see the other's writes.
+    let data = format!("--data-dir={}", data.display());
+    mount(&copy, "archive");
+    archive_a_write(member.start_with(&[&url]));
+    archive_a_write(copy[0].start_with(&[&url_flag(&copy), &data]));
+    mount(&copy, &cluster.dir.path().join("backup").to_string_lossy());
+    trial.shows(&copy[0], &[C::BackupAmbiguous]);
+    trial.shows(member, &[C::BackupAmbiguous]);
+    copy[0].stop();
+    archive_a_write(member.start_with(&[&format!("{url}-new")]));
+    trial.clears(member, &[C::BackupAmbiguous]);
+}
+
 pub(super) fn a_leader_lacks_flags(trial: &mut Trial) {
     let cluster = prepare(3, &[]);
     let url = url_flag(&cluster);

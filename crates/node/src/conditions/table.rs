@@ -377,6 +377,11 @@ conditions! {
         remedy: "Even if that cluster is gone, give this one a new --backup-url.",
         ..DEGRADING
     },
+    BackupAmbiguous = "backup_ambiguous" => Row {
+        message: "A copy of this cluster has written to its backup archive, so a restore fails without --timeline.",
+        remedy: "Even if the copy is gone, give this cluster a new --backup-url.",
+        ..DEGRADING
+    },
     BackupMissing = "backup_missing" => Row {
         message: "Its earlier backup archive is missing from --backup-url, so the leader starts a new one there.",
         remedy: "Mount the backup volume. If the earlier archive is gone for good, delete `timelines/missing.txt` \

@@ -63,6 +63,8 @@ pub(super) fn describe(report: &mut Report, history: History) {
     }
     if status.failure.is_some() {
         report.add(Finding::own(Condition::BackupFailing));
+    } else if status.head.as_ref().is_some_and(|head| head.has_twin) {
+        report.add(Finding::own(Condition::BackupAmbiguous));
     } else if status.head.is_some_and(|head| head.guest && !head.unrestored) {
         report.add(Finding::own(Condition::BackupForeign));
     } else if let Some(obstacle) = auto_restore.and_then(|it| it.obstacle) {

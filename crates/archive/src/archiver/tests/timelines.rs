@@ -324,6 +324,26 @@ fn a_cluster_and_its_copy_keep_separate_timelines() {
 }
 
 #[test]
+fn a_restore_without_options_does_not_choose_between_a_cluster_and_its_copy() {
+    // The original's timeline is a guest, or it has taken over while the copy could not reach the store.
+    for silent_steps in [0, 60] {
+        let world = World::running(Options::default());
+        let copy = copy_of(&world);
+        copy.write(1);
+        copy.settle();
+        (0..silent_steps).for_each(|_| world.step(1_000));
+        (0..60).for_each(|_| [&world, &copy].into_iter().for_each(|cluster| cluster.step(1_000)));
+        let archive = restore::Archive::load(&world.store).unwrap();
+        assert_eq!(archive.catalogs[1].is_owner, silent_steps > 0);
+        let error = restore::latest(&archive).unwrap_err().to_string();
+        assert!(error.contains("its copy wrote timelines 1 and 2") && error.contains("--timeline 2:"), "{error}");
+        for status in [&world, &copy].map(|cluster| cluster.archiver(1).status()) {
+            assert!(!status.is_restorable() && status.head.unwrap().has_twin, "{silent_steps}");
+        }
+    }
+}
+
+#[test]
 fn a_chunk_from_a_copy_ends_the_timeline() {
     let world = World::running(Options::default());
     let copy = copy_of(&world);
