@@ -9,6 +9,7 @@ mod failure;
 mod flags;
 mod flips;
 mod forward;
+mod full_log;
 mod halves;
 mod harness;
 mod history;

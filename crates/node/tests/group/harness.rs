@@ -217,10 +217,14 @@ impl Cluster {
         self.try_start(at).expect("the member starts");
     }
 
-    pub(crate) fn try_start(&mut self, at: usize) -> Result<(), String> {
+    /// Recovers a member from its disk, for the caller to run.
+    pub(crate) fn open(&mut self, at: usize) -> Result<Opened, String> {
         let vfs: Arc<dyn Vfs> = Arc::new(self.hosts[at].vfs.clone());
-        let opened = recovery::open(&vfs, Path::new(DIR), self.flags(at)).map_err(|error| error.to_string())?;
-        let Opened { node, wal, checkpoints, snapshots, data_dir, report, .. } = opened;
+        recovery::open(&vfs, Path::new(DIR), self.flags(at)).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn try_start(&mut self, at: usize) -> Result<(), String> {
+        let Opened { node, wal, checkpoints, snapshots, data_dir, report, .. } = self.open(at)?;
         let host = &mut self.hosts[at];
         host.report = report;
         let jobs = VecDeque::new();

@@ -1,6 +1,10 @@
 //! Alarms NOSPACE that end by themselves, once there is room.
 
+use cetera_node::conditions::{Condition, Conditions};
+use cetera_node::event::Event;
+use cetera_node::job::JobDone;
 use cetera_node::limits::{DB_EMPTY_BYTES, NOSPACE_CLEAR_DELAY_MS};
+use cetera_node::space::DiskSpace;
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 
 use crate::group::harness::{Cluster, TICK_MS};
@@ -82,6 +86,24 @@ fn the_leader_clears_the_alarm_of_a_fenced_member() {
     cluster.compact(leader);
     cluster.tick(SETTLES);
     assert!(cluster.published(fenced).fenced);
+    assert!(alarmed(&cluster, leader).is_empty());
+}
+
+#[test]
+fn the_leader_clears_the_alarm_of_a_member_that_is_behind_for_lack_of_space() {
+    let (mut cluster, leader) = full(3);
+    let behind = (leader + 1) % 3;
+    raise(&mut cluster, behind, behind);
+    let space = DiskSpace { free: Some(0), wal_free: Some(0), checkpoint: 0, loss: None };
+    cluster.step(behind, vec![Event::Job(JobDone::Measured(space))]);
+    // The alarm rejects this put only when it is applied, so the follower still needs space to log it.
+    cluster.put(leader, "key", &"x".repeat(2_000));
+    cluster.tick(SETTLES);
+    assert_eq!(alarmed(&cluster, leader), [behind as u64 + 1], "the quota has no room yet");
+    cluster.compact(leader);
+    cluster.tick(SETTLES);
+    assert!(Conditions::of(&cluster.published(behind), cluster.now_ms).contains(Condition::DiskBehind));
+    assert!(cluster.published(behind).db_bytes > CLEAR_BELOW, "the follower must not apply the compaction");
     assert!(alarmed(&cluster, leader).is_empty());
 }
 
