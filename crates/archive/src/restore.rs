@@ -83,22 +83,23 @@ pub fn latest(archive: &Archive) -> Result<BackupEnd, Error> {
 
 /// Restores `target` from `timeline`, or from the only timeline that can be meant.
 pub fn restore(reader: &Reader, archive: &Archive, timeline: Option<u32>, target: Target) -> Result<Restored, Error> {
-    let restored =
-        select::plan(archive, timeline, target, reader.observer).and_then(|plan| run(reader, &plan, u64::MAX));
+    let catalogs = archive.select(timeline).unwrap_or_default();
+    let plan = select::plan(archive, timeline, target, reader.observer)
+        .map_err(|error| if warn_of_forks(reader, catalogs) { archive::withdraw_points(error) } else { error })?;
+    let restored = run(reader, &plan, u64::MAX);
     // The export keeps its files open.
     reader.clear_scratch();
-    restored.inspect_err(|error| warn_of_forks(reader, archive.select(timeline).unwrap_or_default(), error))
+    if let Err(Error::Other(_)) = restored {
+        warn_of_forks(reader, catalogs);
+    }
+    restored
 }
 
-/// Qualifies the points and timelines that `error` offers, which come from the listing alone.
-fn warn_of_forks(reader: &Reader, catalogs: &[Catalog], error: &Error) {
-    if !matches!(error, Error::Other(_)) {
-        return;
-    }
-    for catalog in catalogs {
-        let Ok(found) = find_fork(reader.store, catalog) else { return };
-        found.into_iter().for_each(|fork| reader.observer.warn(fork.to_string()));
-    }
+/// Returns whether any of the timelines has forked. Points that come from the listing alone may then be refused.
+fn warn_of_forks(reader: &Reader, catalogs: &[Catalog]) -> bool {
+    let forks: Vec<_> = catalogs.iter().map_while(|catalog| find_fork(reader.store, catalog).ok()).flatten().collect();
+    forks.iter().for_each(|fork| reader.observer.warn(fork.to_string()));
+    !forks.is_empty()
 }
 
 /// Restores the plan's target from the entries through `limit`.

@@ -12,6 +12,7 @@ use crate::{Error, Store, layout};
 const LISTINGS_MAX: usize = 4;
 /// If no record is left, the timelines numbered below this are searched for bases.
 const UNLISTED_MAX: u32 = 32;
+const NEAREST: &str = "the nearest restorable point";
 
 #[derive(Debug)]
 pub struct Archive {
@@ -123,10 +124,18 @@ impl Archive {
     pub(super) fn nearest(&self, before: Option<(u32, Mark)>, after: Option<(u32, Mark)>) -> String {
         let point = |(timeline, mark)| self.point(timeline, mark);
         match (before.map(point), after.map(point)) {
-            (Some(before), Some(after)) => format!("the nearest restorable points are {before} and {after}"),
-            (Some(point), None) | (None, Some(point)) => format!("the nearest restorable point is {point}"),
+            (Some(before), Some(after)) => format!("{NEAREST}s are {before} and {after}"),
+            (Some(point), None) | (None, Some(point)) => format!("{NEAREST} is {point}"),
             (None, None) => "no other point of this timeline is known to be restorable".to_owned(),
         }
+    }
+}
+
+/// Replaces the [nearest](Archive::nearest) points that an error offers with advice on finding verified ones.
+pub(super) fn withdraw_points(error: Error) -> Error {
+    match error.to_string().split_once(NEAREST) {
+        Some((cause, _)) => Error::other(format!("{cause}`cetera backup verify` names the latest restorable point")),
+        None => error,
     }
 }
 

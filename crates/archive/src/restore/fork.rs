@@ -105,7 +105,15 @@ impl Importer {
 
 /// Describes a fork that the records of a timeline show, without importing a base. The timeline's windows ignore it.
 pub fn find_fork(store: &dyn Store, catalog: &Catalog) -> Result<Option<Error>, Error> {
-    let Witnesses { objects, .. } = Importer::default().witnesses(store, catalog, Mark::default())?;
+    let mut importer = Importer::default();
+    let mut witnesses = importer.witnesses(store, catalog, Mark::default())?;
+    for Base { name: base, .. } in &catalog.bases {
+        let beside = catalog.chunks.iter().map(|(name, _)| *name).filter(|it| it.first <= base.index + 1);
+        for name in beside.filter(|it| it.last >= base.index) {
+            witnesses.add(name.path(catalog.number), name.last, importer.epoch_of(store, catalog, name)?);
+        }
+    }
+    let objects = witnesses.objects;
     Ok(objects.iter().find_map(|one| {
         let epochs = Epochs::only(one.epoch.into());
         let other = objects.iter().find(|it| epochs.contradict(one.index, &it.epoch.into(), it.index))?;

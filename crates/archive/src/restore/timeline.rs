@@ -18,9 +18,11 @@ pub(super) fn choose<'a>(
     observer: &dyn Observer,
 ) -> Result<&'a Catalog, Error> {
     let mut allowed: Vec<&Catalog> = archive.select(timeline)?.iter().collect();
-    let is_default = timeline.is_none() && target == Target::Latest;
-    if is_default {
+    if timeline.is_none() && target == Target::Latest {
         allowed = archive.contenders();
+        if let Some(error) = between_twins(archive, &allowed) {
+            return Err(error);
+        }
         warn_of_others(archive, &allowed, observer);
     }
     let unreadable = || archive.unreadable.iter().filter(|_| timeline.is_none());
@@ -31,13 +33,6 @@ pub(super) fn choose<'a>(
         return Err(outside(archive, &allowed, target, observer));
     };
     let number = chosen.number;
-    if is_default && let Some(twin) = archive.twin_of(chosen) {
-        let mut twins = [chosen, twin];
-        twins.sort_by_key(|it| it.number);
-        let [one, other] = twins.map(|it| it.number);
-        let doubt = format!("a cluster and its copy wrote timelines {one} and {other} at the same time");
-        return Err(Error::other(format!("{doubt}; choose one:{}", choices(&twins))));
-    }
     let others = allowed.iter().rev().filter(|other| other.number != number);
     let rivals: Vec<_> = others.filter_map(|other| Some((other, doubt(chosen, other, target)?))).collect();
     let unread = unreadable().find(|(later, _)| *later > number && target == Target::Latest);
@@ -62,6 +57,16 @@ pub(super) fn choose<'a>(
         observer.warn(format!("timeline {} is newer, but {cause}", later.number));
     }
     Ok(chosen)
+}
+
+/// Asks for a timeline if the newest contender that can be restored has a twin.
+fn between_twins(archive: &Archive, contenders: &[&Catalog]) -> Option<Error> {
+    let newest = *contenders.iter().rfind(|it| contains(it, Target::Latest))?;
+    let mut twins = [newest, archive.twin_of(newest)?];
+    twins.sort_by_key(|it| it.number);
+    let [one, other] = twins.map(|it| it.number);
+    let doubt = format!("a cluster and its copy wrote timelines {one} and {other} at the same time");
+    Some(Error::other(format!("{doubt}; choose one:{}", choices(&twins))))
 }
 
 /// Names the timelines that do not own the archive, but have writes that its owner lacks.

@@ -143,14 +143,17 @@ fn two_logs_that_meet_without_a_seam_are_told_apart() {
 }
 
 #[test]
-fn an_error_that_offers_points_warns_of_a_fork() {
-    let (mut original, mut copy) = diverging();
-    write(&mut copy, "copy", 1);
-    chunk(&copy);
-    write(&mut original, "original", 3);
-    chunk(&original);
-    assert!(original.restore_from(None, Revision(99)).is_err());
-    original.assert_warned(FORKED);
+fn an_error_offers_no_unverified_point_of_a_forked_timeline() {
+    for has_base in [false, true] {
+        let (mut original, mut copy) = diverging();
+        write(&mut copy, "copy", 1);
+        _ = if has_base { base(&mut copy) } else { chunk(&copy) };
+        write(&mut original, "original", 3);
+        chunk(&original);
+        let error = original.restore_from(None, Revision(99)).unwrap_err().to_string();
+        assert!(error.contains("cetera backup verify") && !error.contains("--to-revision"), "{error}");
+        original.assert_warned(FORKED);
+    }
 }
 
 #[test]
