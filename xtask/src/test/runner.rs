@@ -47,12 +47,13 @@ pub(super) fn run(tier: &Tier, selected: &[&'static Step], resume: bool) -> Resu
     let mut not_run = names(&|step| passed(step).is_none() && !has_passed(step));
     not_run.push(tier.omits);
 
-    results.iter().filter(|done| !done.passed).for_each(|done| runner.excerpt(done.step));
     say(&times(&results, started.elapsed()));
     if !earlier.is_empty() {
         say(&format!("Passed in an earlier run, possibly on other code: {}.\n", earlier.join(", ")));
     }
     say(&format!("Not run: {}.\n", not_run.join(", ")));
+    // Readers of a truncated log see only its end, so the failures follow the table.
+    results.iter().filter(|done| !done.passed).for_each(|done| runner.excerpt(done.step));
     say(&format!("steps: {} passed, {} failed\n", results.len() - failures.len(), failures.len()));
     if failures.is_empty() {
         return Ok(());
