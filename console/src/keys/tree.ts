@@ -62,7 +62,7 @@ export const isOpen = (prefix: Bytes): boolean => open.value.has(prefix);
 
 const loading = new Map<Bytes, Promise<void>>();
 
-/** Loads the first page of a folder, or the next one. */
+/** Loads the first page of a folder, or the next one, unless a request for the folder is already in flight. */
 function load(prefix: Bytes, next: boolean): Promise<void> {
   const begun = loading.get(prefix);
   if (begun) return begun;
@@ -90,6 +90,14 @@ const failed = (error: unknown): void => {
   failure.value = error;
 };
 
+/** Loads a folder's current children. A request in flight may predate a change, so another one follows it. */
+function reload(prefix: Bytes): Promise<void> {
+  const start = () => load(prefix, false).catch(failed);
+  return loading.get(prefix)?.then(start, start) ?? start();
+}
+
+const isRenewable = (prefix: Bytes): boolean => (folders.value.get(prefix)?.children.length ?? 0) <= RENEWED_MAX;
+
 export const loadMore = (prefix: Bytes): void => void load(prefix, true).catch(failed);
 
 export function toggle(prefix: Bytes, to = !open.value.has(prefix)): void {
@@ -97,37 +105,36 @@ export function toggle(prefix: Bytes, to = !open.value.has(prefix)): void {
   if (to) next.add(prefix);
   else next.delete(prefix);
   open.value = next;
-  if (to) void load(prefix, false).catch(failed);
+  if (to) void reload(prefix);
 }
 
 /** Expands a key's ancestors so that its row is visible. */
 export async function reveal(key: Bytes): Promise<void> {
+  const below = (prefix: Bytes) =>
+    folders.value.get(prefix)?.children.find((child) => child.isPrefix && key.startsWith(child.name))?.name;
   let prefix: Bytes | undefined = "";
+  // Only visible folders are kept up to date, and even they can lack a folder that was created just now.
+  let wasHidden = false;
   for (let level = 0; prefix !== undefined; level++) {
-    if (!folders.value.has(prefix)) await load(prefix, false).catch(failed);
+    const lacksFolder = key.includes(encode(delimiter.value), prefix.length) && below(prefix) === undefined;
+    if ((wasHidden || lacksFolder || !folders.value.has(prefix)) && isRenewable(prefix)) await reload(prefix);
     if (level === LEVELS_MAX) return;
-    const inside: Child | undefined = folders.value
-      .get(prefix)
-      ?.children.find((child) => child.isPrefix && key.startsWith(child.name));
-    if (inside && !open.value.has(inside.name)) open.value = new Set(open.value).add(inside.name);
-    prefix = inside?.name;
+    prefix = below(prefix);
+    if (prefix === undefined || isOpen(prefix)) continue;
+    wasHidden = true;
+    open.value = new Set(open.value).add(prefix);
   }
 }
 
-export const loadTop = (): Promise<void> => load("", false).catch(failed);
+export const loadTop = (): Promise<void> => reload("");
 
 /** Reloads the visible folders. */
 export async function renew(): Promise<void> {
-  const shown = [...open.value].filter((prefix) => {
-    const folder = folders.value.get(prefix);
-    return (
-      folder &&
-      folder.children.length <= RENEWED_MAX &&
-      rows.value.some((row) => row.kind === "child" && row.child.name === prefix)
-    );
-  });
+  const shown = [...open.value].filter(
+    (prefix) => isRenewable(prefix) && rows.value.some((row) => row.kind === "child" && row.child.name === prefix),
+  );
   await loadTop();
-  await Promise.all(shown.map((prefix) => load(prefix, false))).catch(failed);
+  await Promise.all(shown.map(reload));
 }
 
 export function separate(by: string): void {

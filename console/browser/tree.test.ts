@@ -1,0 +1,88 @@
+/** Checks that the key tree does not keep a listing that predates a change. */
+import type { Browser, Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, beforeEach, test, vi } from "vitest";
+import { browse, expectNoComplaint, open, poll } from "./page";
+import { base64, Server } from "./server";
+
+let browser: Browser;
+let server: Server;
+let page: Page;
+beforeAll(async () => {
+  [browser, [server]] = await Promise.all([browse(), Server.group(1) as Promise<[Server]>]);
+});
+beforeEach(async () => {
+  await server.call("/v3/kv/deleterange", { key: "AA==", range_end: "AA==" });
+  for (const key of ["app/a:old", "web/old"]) await server.put(key, "");
+  page = await open(browser, `${server.url}/ui/`);
+  await row("app/").waitFor();
+});
+afterEach(() => expectNoComplaint(page));
+afterAll(async () => {
+  await browser.close();
+  await server.end();
+});
+
+const row = (name: string) => page.getByRole("treeitem", { name });
+const show = (hash: string) => page.evaluate((hash) => (location.hash = hash), hash);
+
+/** Writes a key, and waits until the page knows the new revision. */
+async function put(key: string): Promise<void> {
+  const { header } = (await server.put(key, "")) as { header: { revision: string } };
+  await poll(page);
+  await page
+    .getByRole("banner")
+    .getByText(new RegExp(`Revision ${header.revision}$`))
+    .waitFor();
+}
+
+/** Runs `change` after the server has answered the listing that `request` causes, but before the page has the answer. */
+async function whileListing(prefix: string, request: () => Promise<unknown>, change: () => Promise<unknown>) {
+  let [isAnswered, isChanged] = [false, false];
+  await page.route("**/keys/children", async (route) => {
+    const listed = (route.request().postDataJSON() as { prefix: string }).prefix;
+    if (isChanged || listed !== base64(prefix)) return route.continue();
+    const response = await route.fetch();
+    isAnswered = true;
+    await vi.waitUntil(() => isChanged, { timeout: 60_000 });
+    await route.fulfill({ response });
+  });
+  await request();
+  await vi.waitUntil(() => isAnswered, { timeout: 60_000 });
+  await change();
+  isChanged = true;
+}
+
+test("a link reveals a key in a folder that was created while another view was open", async () => {
+  await show("#/live");
+  await page.getByText("Waiting for events.").waitFor();
+  await put("jobs/nightly/first");
+  await page.getByRole("button", { name: "jobs/nightly/first" }).click();
+  await page.getByRole("treeitem", { name: "first", selected: true }).waitFor();
+});
+
+test("a link reveals a key that was written while its folder was collapsed", async () => {
+  await row("web/").click();
+  await row("old").waitFor();
+  await row("web/").click();
+  await put("web/new");
+  await show("#/keys/web/new");
+  await page.getByRole("treeitem", { name: "new", selected: true }).waitFor();
+});
+
+test("a key that is written while its folder loads appears", async () => {
+  await whileListing(
+    "web/",
+    () => row("web/").click(),
+    () => put("web/new"),
+  );
+  await row("new").waitFor();
+});
+
+test("a delimiter that is chosen during a refresh takes effect", async () => {
+  await whileListing(
+    "",
+    () => put("other"),
+    () => page.getByRole("combobox", { name: "Folder delimiter" }).selectOption(":"),
+  );
+  await row("app/a:").waitFor();
+});
