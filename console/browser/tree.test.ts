@@ -1,6 +1,6 @@
 /** Checks that the key tree does not keep a listing that predates a change. */
 import type { Browser, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, beforeEach, test, vi } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { browse, expectNoComplaint, open, poll } from "./page";
 import { base64, Server } from "./server";
 
@@ -67,6 +67,59 @@ test("a link reveals a key that was written while its folder was collapsed", asy
   await put("web/new");
   await show("#/keys/web/new");
   await page.getByRole("treeitem", { name: "new", selected: true }).waitFor();
+});
+
+test.each([
+  ["a click", () => row("web/").click()],
+  ["a link to another key", () => show("#/keys/web/old")],
+])("%s refreshes the expanded folders inside a collapsed one", async (_, expand) => {
+  await put("web/pages/home");
+  await show("#/keys/web/pages/home");
+  await row("home").waitFor();
+  await row("web/").click();
+  await put("web/pages/about");
+  await expand();
+  await row("about").waitFor();
+});
+
+test("an expanded folder that is deleted and created again shows its new keys", async () => {
+  await row("web/").click();
+  await row("old").waitFor();
+  server.ctl("del", "--prefix", "web/");
+  await poll(page);
+  await row("web/").waitFor({ state: "detached" });
+  await put("web/new");
+  await row("new").waitFor();
+});
+
+test("Retry reloads the folder that failed", async () => {
+  let isFailing = true;
+  await page.route("**/keys/children", (route) => (isFailing ? route.fulfill({ status: 500 }) : route.continue()));
+  await row("web/").click();
+  const retry = page.getByRole("alert").getByRole("button");
+  await retry.waitFor();
+  await retry.focus();
+  isFailing = false;
+  await page.keyboard.press("Enter");
+  await row("old").waitFor();
+});
+
+test("a long folder keeps its position, and shows a key that is added to its end", async () => {
+  for (let batch = 0; batch < 12; batch++) {
+    const success = Array.from({ length: 100 }, (_, at) => ({ request_put: { key: base64(`x/${10 + batch}-${at}`) } }));
+    await server.call("/v3/kv/txn", { success });
+  }
+  await poll(page);
+  await row("x/").click();
+  const countAtEnd = (name: string) => async () => {
+    await page.getByRole("tree").evaluate((tree) => (tree.scrollTop = tree.scrollHeight));
+    return row(name).count();
+  };
+  await expect.poll(countAtEnd("21-99")).toBe(1);
+  await put("x/21-98b");
+  await row("21-98b").waitFor();
+  await put("x/last");
+  await expect.poll(countAtEnd("last")).toBe(1);
 });
 
 test("a key that is written while its folder loads appears", async () => {

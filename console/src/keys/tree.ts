@@ -60,52 +60,68 @@ export const rows = computed<Row[]>(() => {
 
 export const isOpen = (prefix: Bytes): boolean => open.value.has(prefix);
 
-const loading = new Map<Bytes, Promise<void>>();
+/** The last request in each folder's queue. */
+const latest = new Map<Bytes, Promise<void>>();
+/** The requests that have not started. A folder has at most one for its first page, and one for its next. */
+const waiting = new Map<string, Promise<void>>();
 
-/** Loads the first page of a folder, or the next one, unless a request for the folder is already in flight. */
+/** Loads the first page of a folder, or the next one. A request in flight may predate a change, so this follows it. */
 function load(prefix: Bytes, next: boolean): Promise<void> {
-  const begun = loading.get(prefix);
-  if (begun) return begun;
-  const known = folders.value.get(prefix);
-  const after = next ? known?.children.at(-1) : undefined;
-  const limit = next ? PAGE : Math.max(PAGE, Math.min(known?.children.length ?? 0, RENEWED_MAX));
-  const separator = delimiter.value;
-  const reply = level({ prefix, delimiter: separator, after: after?.name ?? "", limit }).then((page) => {
-    if (delimiter.value !== separator) return;
-    const before = next ? (known?.children ?? []) : [];
-    const folder = { ...page, children: [...before, ...page.children] };
-    const isFirst = !folders.value.has(prefix);
-    folders.value = new Map(folders.value).set(prefix, folder);
-    failure.value = undefined;
-    const inside = folder.children.filter((child) => child.isPrefix);
-    // Expand the only top-level folder automatically.
-    if (isFirst && inside.length === 1 && inside[0] && prefix === "") toggle(inside[0].name, true);
+  const id = `${next ? "next" : "first"} ${prefix}`;
+  const queued = waiting.get(id);
+  if (queued) return queued;
+  const done = (latest.get(prefix) ?? Promise.resolve()).then(async () => {
+    waiting.delete(id);
+    await fetchPage(prefix, next).catch((error: unknown) => (failure.value = error));
+    if (latest.get(prefix) === done) latest.delete(prefix);
   });
-  const settled = reply.finally(() => loading.delete(prefix));
-  loading.set(prefix, settled);
-  return settled;
+  waiting.set(id, done);
+  latest.set(prefix, done);
+  return done;
 }
 
-const failed = (error: unknown): void => {
-  failure.value = error;
-};
-
-/** Loads a folder's current children. A request in flight may predate a change, so another one follows it. */
-function reload(prefix: Bytes): Promise<void> {
-  const start = () => load(prefix, false).catch(failed);
-  return loading.get(prefix)?.then(start, start) ?? start();
+async function fetchPage(prefix: Bytes, next: boolean): Promise<void> {
+  const known = folders.value.get(prefix);
+  const separator = delimiter.value;
+  // A refresh keeps the rows that have been scrolled to, which can take several pages.
+  const wanted = Math.min(known?.children.length ?? 0, RENEWED_MAX);
+  let folder: Folder = { children: next ? (known?.children ?? []) : [], more: true, keys: 0, bytes: 0 };
+  do {
+    const { children } = folder;
+    const [after, limit] = [children.at(-1)?.name ?? "", Math.max(PAGE, wanted - children.length)];
+    const page = await level({ prefix, delimiter: separator, after, limit });
+    if (delimiter.value !== separator) return;
+    folder = { ...page, children: [...children, ...page.children] };
+  } while (folder.more && folder.children.length < wanted);
+  folders.value = new Map(folders.value).set(prefix, folder);
+  failure.value = undefined;
+  const inside = folder.children.filter((child) => child.isPrefix);
+  // Expand the only top-level folder automatically.
+  if (!known && inside.length === 1 && inside[0] && prefix === "") toggle(inside[0].name, true);
 }
+
+export const loadMore = (prefix: Bytes): void => void load(prefix, true);
 
 const isRenewable = (prefix: Bytes): boolean => (folders.value.get(prefix)?.children.length ?? 0) <= RENEWED_MAX;
 
-export const loadMore = (prefix: Bytes): void => void load(prefix, true).catch(failed);
+/** Reloads a folder, and then the expanded folders that it now contains. */
+export async function renew(prefix: Bytes = ""): Promise<void> {
+  await load(prefix, false);
+  await renewInside(prefix);
+}
+
+async function renewInside(prefix: Bytes, except?: Bytes): Promise<void> {
+  const children = folders.value.get(prefix)?.children ?? [];
+  const expanded = children.filter(({ name, isPrefix }) => isPrefix && isOpen(name) && name !== except);
+  await Promise.all(expanded.map(({ name }) => (isRenewable(name) ? renew(name) : renewInside(name))));
+}
 
 export function toggle(prefix: Bytes, to = !open.value.has(prefix)): void {
   const next = new Set(open.value);
   if (to) next.add(prefix);
   else next.delete(prefix);
   open.value = next;
-  if (to) void reload(prefix);
+  if (to) void renew(prefix);
 }
 
 /** Expands a key's ancestors so that its row is visible. */
@@ -117,24 +133,16 @@ export async function reveal(key: Bytes): Promise<void> {
   let wasHidden = false;
   for (let level = 0; prefix !== undefined; level++) {
     const lacksFolder = key.includes(encode(delimiter.value), prefix.length) && below(prefix) === undefined;
-    if ((wasHidden || lacksFolder || !folders.value.has(prefix)) && isRenewable(prefix)) await reload(prefix);
-    if (level === LEVELS_MAX) return;
-    prefix = below(prefix);
-    if (prefix === undefined || isOpen(prefix)) continue;
-    wasHidden = true;
-    open.value = new Set(open.value).add(prefix);
+    if ((wasHidden || lacksFolder || !folders.value.has(prefix)) && isRenewable(prefix)) await load(prefix, false);
+    const next: Bytes | undefined = level < LEVELS_MAX ? below(prefix) : undefined;
+    // Other folders that were left expanded have become visible too.
+    if (wasHidden) void renewInside(prefix, next);
+    if (next !== undefined && !isOpen(next)) {
+      wasHidden = true;
+      open.value = new Set(open.value).add(next);
+    }
+    prefix = next;
   }
-}
-
-export const loadTop = (): Promise<void> => reload("");
-
-/** Reloads the visible folders. */
-export async function renew(): Promise<void> {
-  const shown = [...open.value].filter(
-    (prefix) => isRenewable(prefix) && rows.value.some((row) => row.kind === "child" && row.child.name === prefix),
-  );
-  await loadTop();
-  await Promise.all(shown.map(reload));
 }
 
 export function separate(by: string): void {
@@ -142,7 +150,7 @@ export function separate(by: string): void {
   localStorage.setItem(DELIMITER, by);
   folders.value = new Map();
   open.value = new Set();
-  void loadTop();
+  void renew();
 }
 
 /** Reloads the visible folders whenever the store changes. */
