@@ -65,7 +65,7 @@ const latest = new Map<Bytes, Promise<void>>();
 /** The requests that have not started. A folder has at most one for its first page, and one for its next. */
 const waiting = new Map<string, Promise<void>>();
 
-/** Loads the first page of a folder, or the next one. A request in flight may predate a change, so this follows it. */
+/** Queues a request for the first or next page of a folder. It cannot reuse one in flight, which may be outdated. */
 function load(prefix: Bytes, next: boolean): Promise<void> {
   const id = `${next ? "next" : "first"} ${prefix}`;
   const queued = waiting.get(id);
