@@ -266,8 +266,11 @@ impl Backup {
         let promised = ledger.promised.get(&id).copied().unwrap_or(0);
         let is_archived = |index| index <= promised && ledger.chunks.iter().any(|it| (it.0..=it.1).contains(&index));
         let mut later = history.since(found.revision + 1).peekable();
-        let current = (reached_ms, later.peek().map_or(u64::MAX, |next| next.reached_ms + DATING_MS));
-        if ledger.machines.iter().any(|machine| self.clocks.showed(*machine, time_ms, current)) {
+        let replaced_ms = later.peek().map_or(u64::MAX, |next| next.reached_ms);
+        // The true state at that time is correct even if the members' clocks jumped over the time.
+        let is_true = (reached_ms..replaced_ms).contains(&time_ms);
+        let current = (reached_ms, replaced_ms.saturating_add(DATING_MS));
+        if is_true || ledger.machines.iter().any(|machine| self.clocks.showed(*machine, time_ms, current)) {
             return Ok(());
         }
         let is_earlier = |Point { reached_ms, .. }: &Point| {
@@ -276,7 +279,7 @@ impl Backup {
         };
         match later.find(|point| is_earlier(point) && is_archived(point.state.index)) {
             Some(Point { state, reached_ms }) => {
-                Err(format!("every clock dates revision {} earlier; it was written at {reached_ms}", state.revision))
+                Err(format!("every clock dates entry {} earlier; it was written at {reached_ms}", state.index))
             }
             None => Ok(()),
         }
