@@ -13,7 +13,7 @@ use cetera_storage::revlog::REWRITE_MAX_INPUT_BYTES;
 use super::fork::Witnesses;
 use super::overlap::{Overlaps, fingerprint};
 use super::reader::{Counts, Phase, Reader, is_damage, scratch_error};
-use super::time::Seen;
+use super::time::{JITTER_MS, Seen};
 use crate::Error;
 use crate::catalog::Catalog;
 use crate::chunk::{Chunk, Header};
@@ -289,6 +289,12 @@ impl<'a> Replay<'a> {
 
     /// Adds the marks of the chunk that is about to be applied, and notes which of them are coarse.
     fn read_marks(&mut self, header: &Header) {
+        // If a base or the head predates an exact mark of its index, the clock stepped back. The mark dates the entries.
+        for mark in header.marks.iter().filter(|mark| !header.coarse.contains(&mark.index)) {
+            if self.marks.get(&mark.index).is_some_and(|idle| idle.time_ms + JITTER_MS < mark.time_ms) {
+                self.marks.remove(&mark.index);
+            }
+        }
         self.add_marks(header.marks.iter().copied());
         // A base may have been taken between two of the chunk's marks.
         let marked = self.marks.range(..=header.last).map(|(index, _)| *index).chain([self.passed.index]);

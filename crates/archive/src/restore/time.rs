@@ -14,7 +14,7 @@ use crate::records::Mark;
 use crate::{Error, Store};
 
 /// Members sample their marks independently, so marks can be out of order by this much without any wrong clock.
-const JITTER_MS: u64 = 250;
+pub(super) const JITTER_MS: u64 = 250;
 /// A coarse mark matters if the target is more than this after an exact mark before it.
 const PRECISION_MS: u64 = 100;
 /// If the member's clock and the store's differ by this much, one of them is wrong.
@@ -57,6 +57,10 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     if before_step.is_some() || step.is_some() {
         let mut candidates = vec![found];
         candidates.extend(before_step.into_iter().chain(step.map(|pair| &pair[0])));
+        // The clock may have first passed the target in a chunk before the base, which the replay has not read.
+        if let Some(mark) = before_step.filter(|mark| mark.time_ms <= time_ms) {
+            candidates.push(refine(store, plan, *mark, time_ms)?);
+        }
         // A step that separates no revisions still leaves the time of the next one open.
         let is_empty_step = step.is_some_and(|pair| pair[0].revision == found.revision);
         candidates.extend(later.iter().find(|mark| is_empty_step && mark.revision > found.revision));

@@ -89,6 +89,57 @@ fn a_time_that_the_clock_passed_twice_needs_a_choice() {
 }
 
 #[test]
+fn a_clock_that_steps_back_while_the_cluster_is_idle_needs_a_choice() {
+    for takes_base in [true, false] {
+        let (mut fixture, _) = Fixture::with_three_chunks();
+        fixture.cluster.advance(20_000);
+        // Revision 11 is written at second 31. A base or the head then dates it at second 16.
+        fixture.puts(1);
+        fixture.cluster.lock().now_ms = START_MS + 15_000;
+        if takes_base {
+            fixture.base();
+            fixture.cluster.advance(30_000);
+            fixture.puts(1);
+        } else {
+            let mark = fixture.mark();
+            fixture.head(mark);
+        }
+        fixture.assert_fails(Time(START_MS + 25_000), &["ran backwards", "--to-revision 10)", "--to-revision 11)"]);
+        assert_eq!(fixture.restore(Time(START_MS + 31_000)).revision, 11);
+    }
+}
+
+#[test]
+fn the_choice_includes_the_points_before_a_base_from_a_slow_clock() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    // Revisions 11 to 13 are written at those seconds, and share their chunk with a base at second 1.
+    for _ in 0..3 {
+        fixture.cluster.put("key", "");
+        fixture.mark();
+    }
+    fixture.cluster.lock().now_ms = START_MS;
+    fixture.base();
+    fixture.puts(1);
+    fixture.cluster.advance(30_000);
+    fixture.puts(1);
+    fixture.assert_fails(Time(START_MS + 12_500), &["ran backwards", "--to-revision 12)", "--to-revision 14)"]);
+}
+
+#[test]
+fn a_base_dates_a_revision_whose_mark_is_coarse() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cluster.put("key", "");
+    fixture.base();
+    fixture.chunk(12, 12, |header, _| {
+        header.marks[0].time_ms += 20_000;
+        header.coarse = vec![12];
+    });
+    fixture.cluster.advance(30_000);
+    fixture.puts(1);
+    assert_eq!(fixture.restore(Time(START_MS + 25_000)).revision, 11);
+}
+
+#[test]
 fn a_brief_clock_error_is_detected_wherever_it_is_recorded() {
     for (error_ms, ends_chunk) in [(500_000, true), (500_000, false), (-500_000, true), (-500_000, false)] {
         let (mut fixture, _) = Fixture::with_three_chunks();
