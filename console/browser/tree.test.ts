@@ -104,6 +104,20 @@ test("Retry reloads the folder that failed", async () => {
   await row("old").waitFor();
 });
 
+test("a folder's error stays while it is expanded, even if other folders load", async () => {
+  await page.route("**/keys/children", (route) => {
+    const { prefix } = route.request().postDataJSON() as { prefix: string };
+    return prefix === base64("web/") ? route.fulfill({ status: 500 }) : route.continue();
+  });
+  await row("web/").click();
+  await page.getByRole("alert").waitFor();
+  await row("app/").click();
+  await row("a:old").waitFor();
+  expect(await page.getByRole("alert").count()).toBe(1);
+  await row("web/").click();
+  await page.getByRole("alert").waitFor({ state: "detached" });
+});
+
 test("a long folder keeps its position, and shows a key that is added to its end", async () => {
   for (let batch = 0; batch < 12; batch++) {
     const success = Array.from({ length: 100 }, (_, at) => ({ request_put: { key: base64(`x/${10 + batch}-${at}`) } }));

@@ -33,7 +33,8 @@ const folders = signal<ReadonlyMap<Bytes, Folder>>(new Map());
 const open = signal<ReadonlySet<Bytes>>(new Set());
 /** The row under the keyboard cursor. It starts at the open key. */
 export const cursor = signal<Bytes | undefined>(undefined);
-export const failure = signal<unknown>(undefined);
+/** The last request of each folder, if it failed. */
+const failures = signal<ReadonlyMap<Bytes, { error: unknown; next: boolean }>>(new Map());
 /** The root folder; `undefined` until it has loaded. */
 export const top = computed(() => folders.value.get(""));
 /** The folder that contains the cursor. */
@@ -60,6 +61,13 @@ export const rows = computed<Row[]>(() => {
 
 export const isOpen = (prefix: Bytes): boolean => open.value.has(prefix);
 
+/** The failures of the root and of the visible, expanded folders. */
+const visibleFailures = computed(() => {
+  const isVisible = (prefix: Bytes) => rows.value.some((row) => row.kind === "child" && row.child.name === prefix);
+  return [...failures.value].filter(([prefix]) => prefix === "" || (isOpen(prefix) && isVisible(prefix)));
+});
+export const failure = computed(() => visibleFailures.value[0]?.[1].error);
+
 /** The last request in each folder's queue. */
 const latest = new Map<Bytes, Promise<void>>();
 /** The requests that have not started. A folder has at most one for its first page, and one for its next. */
@@ -72,7 +80,10 @@ function load(prefix: Bytes, next: boolean): Promise<void> {
   if (queued) return queued;
   const done = (latest.get(prefix) ?? Promise.resolve()).then(async () => {
     waiting.delete(id);
-    await fetchPage(prefix, next).catch((error: unknown) => (failure.value = error));
+    await fetchPage(prefix, next).then(
+      () => (failures.value = new Map([...failures.value].filter(([other]) => other !== prefix))),
+      (error: unknown) => (failures.value = new Map(failures.value).set(prefix, { error, next })),
+    );
     if (latest.get(prefix) === done) latest.delete(prefix);
   });
   waiting.set(id, done);
@@ -94,13 +105,16 @@ async function fetchPage(prefix: Bytes, next: boolean): Promise<void> {
     folder = { ...page, children: [...children, ...page.children] };
   } while (folder.more && folder.children.length < wanted);
   folders.value = new Map(folders.value).set(prefix, folder);
-  failure.value = undefined;
   const inside = folder.children.filter((child) => child.isPrefix);
   // Expand the only top-level folder automatically.
   if (!known && inside.length === 1 && inside[0] && prefix === "") toggle(inside[0].name, true);
 }
 
 export const loadMore = (prefix: Bytes): void => void load(prefix, true);
+
+export function retry(): void {
+  for (const [prefix, { next }] of visibleFailures.value) void (next ? load(prefix, true) : renew(prefix));
+}
 
 const isRenewable = (prefix: Bytes): boolean => (folders.value.get(prefix)?.children.length ?? 0) <= RENEWED_MAX;
 
