@@ -47,7 +47,9 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     let highest = earlier.iter().filter(|mark| mark.index < found.index).chain([&seen.highest]);
     let before_step = highest.max_by_key(|mark| mark.time_ms).filter(|it| it.time_ms > found.time_ms + JITTER_MS);
     let step = next.and_then(|next| {
-        later.windows(2).find(|pair| pair[1].index >= next.index && pair[1].time_ms + JITTER_MS < next.time_ms)
+        // Another time for the next mark's own index matters only if it precedes the target.
+        let matters = |mark: Mark| mark.index > next.index || (mark.index == next.index && mark.time_ms <= time_ms);
+        later.windows(2).find(|pair| matters(pair[1]) && pair[1].time_ms + JITTER_MS < next.time_ms)
     });
     let last = next.unwrap_or(found);
     // A copy of an archive may have no modification times.

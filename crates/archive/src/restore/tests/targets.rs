@@ -105,7 +105,7 @@ fn a_clock_that_steps_back_while_the_cluster_is_idle_needs_a_choice() {
             fixture.head(mark);
         }
         fixture.assert_fails(Time(START_MS + 25_000), &["ran backwards", "--to-revision 10)", "--to-revision 11)"]);
-        assert_eq!(fixture.restore(Time(START_MS + 31_000)).revision, 11);
+        assert_eq!([15_000, 31_000].map(|ms| fixture.restore(Time(START_MS + ms)).revision), [10, 11]);
     }
 }
 
