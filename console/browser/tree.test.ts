@@ -118,17 +118,35 @@ test("a folder's error stays while it is expanded, even if other folders load", 
   await page.getByRole("alert").waitFor({ state: "detached" });
 });
 
-test("a long folder keeps its position, and shows a key that is added to its end", async () => {
-  for (let batch = 0; batch < 12; batch++) {
+/** Creates and expands a folder with the keys from `x/10-0` on, in hundreds. */
+async function expandLongFolder(hundreds: number): Promise<void> {
+  for (let batch = 0; batch < hundreds; batch++) {
     const success = Array.from({ length: 100 }, (_, at) => ({ request_put: { key: base64(`x/${10 + batch}-${at}`) } }));
     await server.call("/v3/kv/txn", { success });
   }
   await poll(page);
   await row("x/").click();
-  const countAtEnd = (name: string) => async () => {
-    await page.getByRole("tree").evaluate((tree) => (tree.scrollTop = tree.scrollHeight));
-    return row(name).count();
-  };
+}
+
+const scrollToEnd = () => page.getByRole("tree").evaluate((tree) => (tree.scrollTop = tree.scrollHeight));
+const countAtEnd = (name: string) => () => scrollToEnd().then(() => row(name).count());
+
+test("a refresh repeats the request for a page that failed", async () => {
+  let isFailing = true;
+  await page.route("**/keys/children", (route) => {
+    const { after } = route.request().postDataJSON() as { after?: string };
+    return isFailing && after ? route.fulfill({ status: 500 }) : route.continue();
+  });
+  await expandLongFolder(6);
+  await expect.poll(() => scrollToEnd().then(() => page.getByRole("alert").count())).toBe(1);
+  isFailing = false;
+  await put("web/new");
+  await row("15-0").waitFor();
+  await page.getByRole("alert").waitFor({ state: "detached" });
+});
+
+test("a long folder keeps its position, and shows a key that is added to its end", async () => {
+  await expandLongFolder(12);
   await expect.poll(countAtEnd("21-99")).toBe(1);
   await put("x/21-98b");
   await row("21-98b").waitFor();

@@ -19,7 +19,7 @@ import { Hits } from "./Hits";
 import { KeyPane } from "./KeyPane";
 import { Tree } from "./Tree";
 import { begin, current, followSearch } from "./search";
-import { cursor, delimiter, failure, follow, here, retry, reveal, separate, top } from "./tree";
+import { cursor, delimiter, failure, follow, here, refresh, reveal, separate, top } from "./tree";
 
 const DELIMITERS = ["/", ":", ".", "-"];
 
@@ -97,7 +97,7 @@ export function KeysView() {
           <IconButton icon="download" label={exporting.title} onClick={() => setExported(here.value)} />
           {mayCreate.value && <IconButton icon="upload" label={importing.title} onClick={openImport} />}
         </header>
-        {!search && <LoadError error={failure.value} onRetry={retry} />}
+        {!search && <LoadError error={failure.value} onRetry={refresh} />}
         {search ? <Hits search={search} /> : <Tree />}
         <footer>
           <span>

@@ -33,8 +33,8 @@ const folders = signal<ReadonlyMap<Bytes, Folder>>(new Map());
 const open = signal<ReadonlySet<Bytes>>(new Set());
 /** The row under the keyboard cursor. It starts at the open key. */
 export const cursor = signal<Bytes | undefined>(undefined);
-/** The last request of each folder, if it failed. */
-const failures = signal<ReadonlyMap<Bytes, { error: unknown; next: boolean }>>(new Map());
+/** The requests that have failed and not succeeded since. */
+const failures = signal<readonly { prefix: Bytes; next: boolean; error: unknown }[]>([]);
 /** The root folder; `undefined` until it has loaded. */
 export const top = computed(() => folders.value.get(""));
 /** The folder that contains the cursor. */
@@ -64,9 +64,9 @@ export const isOpen = (prefix: Bytes): boolean => open.value.has(prefix);
 /** The failures of the root and of the visible, expanded folders. */
 const visibleFailures = computed(() => {
   const isVisible = (prefix: Bytes) => rows.value.some((row) => row.kind === "child" && row.child.name === prefix);
-  return [...failures.value].filter(([prefix]) => prefix === "" || (isOpen(prefix) && isVisible(prefix)));
+  return failures.value.filter(({ prefix }) => prefix === "" || (isOpen(prefix) && isVisible(prefix)));
 });
-export const failure = computed(() => visibleFailures.value[0]?.[1].error);
+export const failure = computed(() => visibleFailures.value[0]?.error);
 
 /** The last request in each folder's queue. */
 const latest = new Map<Bytes, Promise<void>>();
@@ -80,10 +80,11 @@ function load(prefix: Bytes, next: boolean): Promise<void> {
   if (queued) return queued;
   const done = (latest.get(prefix) ?? Promise.resolve()).then(async () => {
     waiting.delete(id);
-    await fetchPage(prefix, next).then(
-      () => (failures.value = new Map([...failures.value].filter(([other]) => other !== prefix))),
-      (error: unknown) => (failures.value = new Map(failures.value).set(prefix, { error, next })),
+    const failed = await fetchPage(prefix, next).then(
+      () => [],
+      (error: unknown) => [{ prefix, next, error }],
     );
+    failures.value = [...failures.value.filter((other) => other.prefix !== prefix || other.next !== next), ...failed];
     if (latest.get(prefix) === done) latest.delete(prefix);
   });
   waiting.set(id, done);
@@ -112,14 +113,16 @@ async function fetchPage(prefix: Bytes, next: boolean): Promise<void> {
 
 export const loadMore = (prefix: Bytes): void => void load(prefix, true);
 
-export function retry(): void {
-  for (const [prefix, { next }] of visibleFailures.value) void (next ? load(prefix, true) : renew(prefix));
-}
-
 const isRenewable = (prefix: Bytes): boolean => (folders.value.get(prefix)?.children.length ?? 0) <= RENEWED_MAX;
 
+/** Reloads the visible folders, and repeats their failed requests. */
+export function refresh(): void {
+  void renew();
+  for (const { prefix, next } of visibleFailures.peek()) void load(prefix, next);
+}
+
 /** Reloads a folder, and then the expanded folders that it now contains. */
-export async function renew(prefix: Bytes = ""): Promise<void> {
+async function renew(prefix: Bytes = ""): Promise<void> {
   await load(prefix, false);
   await renewInside(prefix);
 }
@@ -164,6 +167,7 @@ export function separate(by: string): void {
   localStorage.setItem(DELIMITER, by);
   folders.value = new Map();
   open.value = new Set();
+  failures.value = [];
   void renew();
 }
 
@@ -174,6 +178,6 @@ export function follow(): () => void {
     const now = moment.value;
     if (now === undefined || now === seen) return;
     seen = now;
-    void renew();
+    refresh();
   });
 }
