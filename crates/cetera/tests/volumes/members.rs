@@ -135,6 +135,28 @@ fn puts_resume_once_the_reserve_in_the_status_is_free() {
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
+fn the_status_says_how_to_free_the_records_of_the_latest_delete() {
+    with_own_mounts(|| {
+        let (volumes, cluster) = start(&[400], &[AUTO]);
+        let client = cluster[0].client();
+        for key in ["key/1", "key/2", "key/3", "one", "other"] {
+            when_it_fits(|| client.put(key, "value"));
+        }
+        volumes[0].resize_to_leave(40 * UNIT);
+        for (prefix, is_advised) in [("key/", true), ("one", false)] {
+            when_it_fits(|| client.call::<()>("KV/DeleteRange", &deletion(prefix)));
+            compact(&client);
+            eventually("the advice after a compaction", || {
+                let text = await_finding(&cluster[0], "disk_full");
+                let advice = if is_advised { "kept the 3 records of the latest delete" } else { "compaction" };
+                (text.contains(advice) == is_advised).then_some(()).ok_or(text)
+            });
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn members_restart_and_serve_reads_while_another_program_takes_every_byte() {
     with_own_mounts(|| {
         for sizes in [&[400][..], &[400; 3]] {

@@ -3,7 +3,7 @@
 use super::compression::CompressionReport;
 use super::report::{Listed, Report};
 use super::warnings::{Topic, Warning};
-use crate::conditions::Finding;
+use crate::conditions::{Condition, Finding};
 
 /// Describes the warnings in these reports, each with whether the keys are its cause. The members have the same keys,
 /// so only the most urgent quota is included.
@@ -14,6 +14,9 @@ pub(super) fn warnings(reports: &[&Report]) -> Vec<(Finding, bool)> {
     // One member with the flag compacts for all.
     let yields = reports.iter().any(|report| report.compacts_when_full);
     let quotas = quotas.into_iter().filter(|(_, warning)| !(yields && warning.is_history));
+    // A full disk has already stopped the writes that a forecast extrapolates.
+    let is_full = |report: &Report| report.findings.iter().any(|it| it.condition() == Some(Condition::DiskFull));
+    let quotas = quotas.filter(|(report, warning)| warning.seconds_left.is_none() || !is_full(report));
     let chosen = others.into_iter().chain(quotas.min_by_key(urgency));
     let finding = |report: &Report, it: &Warning| Some(Finding::new(it.condition()?, it.describe(&report.label())?));
     chosen.filter_map(|(report, warning)| Some((finding(report, warning)?, warning.is_of_keys()))).collect()

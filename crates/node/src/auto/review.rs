@@ -26,10 +26,21 @@ pub fn check_identity(own: &Report, urls: &[String]) -> Result<(), String> {
     if own.peer_urls.is_empty() || overlap(&own.peer_urls, urls) {
         return Ok(());
     }
+    let address = |url: &String| url.split_once("://").map(|(_, address)| address.to_owned());
+    let addresses = |urls: &[String]| urls.iter().filter_map(address).collect::<Vec<_>>();
+    let remedy = match overlap(&addresses(&own.peer_urls), &addresses(urls)) {
+        true => {
+            "only the scheme differs. If you have just restored a snapshot, restore it again with this member's scheme \
+             in every URL. If you are changing the scheme"
+        }
+        false => {
+            "the volume may be from another member or a different cluster. Mount the right volume, or an empty one to \
+             replace this member. If the member has moved"
+        }
+    };
     Err(format!(
-        "the data directory belongs to member {} of cluster {:x} at {}, but this member is at {}; the volume may be from \
-         another member or a different cluster. Mount the right volume, or an empty one to replace this member. If the \
-         member has moved, run `etcdctl member update` and start it once with --initial-cluster-state=existing",
+        "the data directory belongs to member {} of cluster {:x} at {}, but this member is at {}; {remedy}, run \
+         `etcdctl member update` and start it once with --initial-cluster-state=existing",
         own.label(),
         own.cluster_id,
         own.peer_urls.join(","),

@@ -335,6 +335,22 @@ fn only_the_own_cluster_sets_data_aside() {
 }
 
 #[test]
+fn another_scheme_is_not_blamed_on_the_volume() {
+    let error = |url: &str| check_identity(&report(1, 0), &[url.to_owned()]).unwrap_err();
+    assert!(error("https://m1").contains("only the scheme differs"));
+    assert!(error("https://m2").contains("Mount the right volume"));
+}
+
+#[test]
+fn a_member_whose_disk_is_full_gets_no_quota_forecast() {
+    for (is_full, seconds_left, expected) in [(false, Some(400), 1), (true, Some(400), 0), (true, None, 1)] {
+        let warnings = vec![Warning { topic: Topic::Quota.into(), seconds_left, ..Warning::default() }];
+        let findings = is_full.then(|| Finding::about(Condition::DiskFull, "m1", 1)).into_iter().collect();
+        assert_eq!(notices::warnings(&[&Report { warnings, findings, ..report(1, 1) }]).len(), expected);
+    }
+}
+
+#[test]
 fn a_member_without_its_directory_keeps_the_newest_copy() {
     let own = Report { is_lost: true, needs_replacement: true, revision: 9, ..report(3, 0) };
     let verdict = |own: &Report, revisions: [i64; 2]| {

@@ -107,11 +107,17 @@ impl Node {
                 );
             } else if condition == Condition::DiskFull {
                 let (store, reserve) = (self.state.store(), self.space.account.budget.reserve());
-                let is_empty =
-                    store.compacted() == store.revision() && self.published.view.totals(b"\0", b"\0").keys == 0;
+                let (is_compacted, view) = (store.compacted() == store.revision(), &self.published.view);
+                let keys = view.totals_of_prefix(b"").keys;
+                let deleted = view.records_of_prefix(b"").revisions - keys;
                 // Nothing is reclaimed before a checkpoint, which needs all records on disk.
-                if is_empty || store.log().usage().lacks_space {
+                if is_compacted && keys == 0 || store.log().usage().lacks_space {
                     finding.text = format!("{} {}", condition.row().message, Condition::DiskBehind.row().remedy);
+                } else if is_compacted && deleted > 1 && !self.has_slices() {
+                    finding.text += &format!(
+                        " The compaction kept the {deleted} records of the latest delete. To free them, delete one \
+                         more key and compact again."
+                    );
                 }
                 if self.has_slices() {
                     finding.text += " A compaction is running, and may free enough.";
