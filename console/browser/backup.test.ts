@@ -1,4 +1,4 @@
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -8,6 +8,8 @@ import { Server } from "./server";
 test("the backup status follows the archive", async () => {
   const directory = mkdtempSync(join(tmpdir(), "cetera-console-"));
   const archive = join(directory, "archive");
+  mkdirSync(join(directory, "real"));
+  symlinkSync("real", archive);
   const browser = await browse();
   const [server] = (await Server.group(1, `--backup-url=file://${archive}`, "--backup-interval=100ms")) as [Server];
   onTestFinished(async () => {
@@ -24,8 +26,9 @@ test("the backup status follows the archive", async () => {
   await shown("region", "Backup").not.toMatch(/verification|verified/i);
 
   // A file in place of the directory makes every upload fail.
-  renameSync(archive, join(directory, "moved"));
-  writeFileSync(archive, "");
+  // Replacing a link is atomic, so the server cannot recreate the directory in between.
+  writeFileSync(join(directory, "file"), "");
+  renameSync(join(directory, "file"), archive);
   await server.put("key", "later");
   await shown("region", "Backup").toMatch(/Needs attention.*Warning.*backup is failing.*See this member's log/s);
   await expectAccessible(page);
