@@ -19,6 +19,8 @@ if (ca && certificate && username && password) {
   const pem = readFileSync(certificate);
   options.credentials = { rootCertificate: readFileSync(ca), certChain: pem, privateKey: pem };
   options.auth = { username, password };
+  // grpc-js sends the host as the TLS server name, and Node rejects an IP address there.
+  options.hosts = endpoints.replaceAll("127.0.0.1:", "localhost:").split(",");
 }
 const client = new Etcd3(options);
 const inputEnded = once(process.stdin.resume(), "end");
