@@ -31,7 +31,7 @@ pub use json::{JsonStyle, json_string, write_json_string};
 pub use number::{parse_bool, parse_flag_int, parse_flag_uint, parse_go_bool, parse_int, parse_uint};
 pub use password::{MASK, check_url_passwords, redact, redact_flag, redact_value};
 pub use quote::{quote, quote_with, scan_quoted};
-pub use redact::redact_keys;
+pub use redact::{contains_age_key, redact_keys};
 pub use size::Size;
 pub use sort::sort;
 pub use text::{decode_text, detect_utf16};

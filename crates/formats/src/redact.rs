@@ -9,7 +9,9 @@ use std::ops::Range;
 const REDACTED: &str = "[private key redacted]";
 const BEGIN: &str = "-----BEGIN";
 const END: &str = "-----END";
-const AGE_IDENTITY: &str = "AGE-SECRET-KEY-1";
+const AGE_IDENTITY: &str = "AGE-SECRET-KEY-";
+/// What follows [`AGE_IDENTITY`] in an X25519 key and in a post-quantum key.
+const AGE_TYPES: [&str; 2] = ["1", "PQ-1"];
 const DASHES: &str = "-----";
 /// The longest PEM label that is recognized.
 const LABEL_BYTES_MAX: usize = 48;
@@ -24,6 +26,11 @@ const LINE_BYTES_MIN: usize = 60;
 /// once more. Also recognizes age identities. A double quote is never removed, so JSON stays valid.
 pub fn redact_keys(text: &str) -> Cow<'_, str> {
     replace(replace(replace(Cow::Borrowed(text), pem_key), encoded_key), age_key)
+}
+
+/// Returns whether `text` contains an age identity.
+pub fn contains_age_key(text: &str) -> bool {
+    age_key(text).is_some()
 }
 
 /// Clients choose some of the text that is logged, so `find` must not look far beyond the range it returns.
@@ -80,7 +87,8 @@ fn encoded_key(text: &str) -> Option<Range<usize>> {
 /// Finds the first age identity. The bare prefix is kept, because error messages use it to describe the format.
 fn age_key(text: &str) -> Option<Range<usize>> {
     text.match_indices(AGE_IDENTITY).find_map(|(start, prefix)| {
-        let body = start + prefix.len();
+        let kind = AGE_TYPES.iter().find(|kind| text[start + prefix.len()..].starts_with(*kind))?;
+        let body = start + prefix.len() + kind.len();
         let len = text[body..].bytes().take_while(u8::is_ascii_alphanumeric).count();
         (len > 0).then_some(start..body + len)
     })
@@ -112,8 +120,8 @@ mod tests {
     #[test]
     fn keys_are_redacted_in_every_form() {
         let pem = format!("-----BEGIN EC PRIVATE KEY-----\n{}\n-----END EC PRIVATE KEY-----", body());
-        let age = format!("{AGE_IDENTITY}{}", "Q7".repeat(29));
-        for key in [pem, age, body(), format!("LS0tLS1CRUdJTi{}==", "x".repeat(200))] {
+        let [age, post_quantum] = ["1", "PQ-1"].map(|kind| format!("AGE-SECRET-KEY-{kind}{}", "Q7".repeat(29)));
+        for key in [pem, age, post_quantum, body(), format!("LS0tLS1CRUdJTi{}==", "x".repeat(200))] {
             for line_break in ["\n", "\r\n", "\r", " ", "", "\\n", "\\\\r\\\\n"] {
                 let text = format!("é key={0}: no such file \"{0}\"", key.replace('\n', line_break));
                 assert_eq!(redact_keys(&text), format!("é key={REDACTED}: no such file \"{REDACTED}\""));

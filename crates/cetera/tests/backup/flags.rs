@@ -42,6 +42,7 @@ fn invalid_settings_fail_before_the_data_directory_is_created() {
         (&[&valid, "--backup-key-file=missing"], "--backup-key-file: cannot read the key file missing"),
         (&[&valid, "--backup-key-file=mistyped"], "--backup-key-file: invalid key file mistyped"),
         (&[&valid, "--backup-key-file", AGE_KEY], "save the key in a file"),
+        (&[&valid, "--backup-key-file=AGE-SECRET-KEY-PQ-1HUNTER2HUNTER2"], "save the key in a file"),
         (&[&valid, "--backup-retention=7"], "must be a duration such as 30s, 12h or 7d"),
         (&[&valid, "--backup-interval=0"], "--backup-interval must be between"),
         (&["--backup-retention=7d"], "--backup-retention requires --backup-url"),
