@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 60
     # Debian packages Chromium, and the chaos tests need the privileges to create network namespaces.
     container:
-      image: rust:1.95-trixie
+      image: rust:1.100-trixie
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
@@ -32,7 +32,7 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
       - run: rustup component add clippy rustfmt
-      # Optional: with micromamba, scripts/lint downloads its linters instead of compiling them.
+      # Installs Node, Python and the linters.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -75,7 +75,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup default 1.95.0
+      - run: rustup default 1.100.1
       - run: cargo build --locked -p cetera-etcd -p cetera-client -p cetera-compat ${{ matrix.packages }}
       - name: Test the storage layer and serve a key
         if: runner.os == 'macOS'

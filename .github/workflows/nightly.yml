@@ -16,7 +16,7 @@ jobs:
         step: [new-seeds, fuzz]
     runs-on: ubuntu-latest
     timeout-minutes: 120
-    container: rust:1.95-trixie
+    container: rust:1.100-trixie
     steps:
       - uses: actions/checkout@v4
         with:

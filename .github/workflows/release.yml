@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 120
     # Podman needs the privileges.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     env:
       BUILDAH_ISOLATION: chroot

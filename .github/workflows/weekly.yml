@@ -15,7 +15,7 @@ jobs:
     # The package test installs the server in Debian 12, so it must not link to a newer glibc. The tests mount file
     # systems, which needs privileges, and the counts step keeps its data in /dev/shm.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --shm-size=2g
     steps:
       - uses: actions/checkout@v4
@@ -25,7 +25,7 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
       - run: rustup component add clippy rustfmt
-      # Installs SeaweedFS and Kubernetes.
+      # Installs Node, Python, SeaweedFS and Kubernetes.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

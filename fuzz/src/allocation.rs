@@ -22,7 +22,7 @@ fn reserve(bytes: usize) {
 
 fn release(bytes: usize) {
     // Saturates, because a panic resets the count.
-    let _ = IN_USE.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| Some(used.saturating_sub(bytes)));
+    IN_USE.update(Ordering::Relaxed, Ordering::Relaxed, |used| used.saturating_sub(bytes));
 }
 
 // SAFETY: every call is forwarded unchanged to the system allocator.

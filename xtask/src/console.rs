@@ -46,11 +46,9 @@ pub(crate) fn browser(server: &str, only: Option<[&str; 3]>) -> Result {
 
 /// Builds the manual's site, and checks it in the browser.
 pub(crate) fn site() -> Result {
-    // The weekly tier runs on Debian 12, whose Node is too old for Vite.
-    let path = format!("{}:{}", shell::locate("conda", &["nodejs=22"])?, std::env::var("PATH").unwrap_or_default());
-    install_with(npm().env("PATH", &path))?;
+    install()?;
     let site = std::path::absolute(crate::site::build()?).map_err(|error| error.to_string())?;
-    shell::run(npm().args(["run", "--silent", "browser", "--", "site.test"]).env("SITE", site).env("PATH", path))
+    shell::run(npm().args(["run", "--silent", "browser", "--", "site.test"]).env("SITE", site))
 }
 
 fn build(write: bool) -> Result {
@@ -60,15 +58,11 @@ fn build(write: bool) -> Result {
 
 /// Installs the npm packages, unless they are up to date.
 pub(crate) fn install() -> Result {
-    install_with(&mut npm())
-}
-
-fn install_with(npm: &mut Command) -> Result {
     let changed = |name: &str| dir().join(name).metadata().and_then(|file| file.modified()).ok();
     if changed(INSTALLED) >= changed("package-lock.json") && dir().join("node_modules/eslint").exists() {
         return Ok(());
     }
-    shell::run(npm.args(["ci", "--no-audit", "--no-fund"]))
+    shell::run(npm().args(["ci", "--no-audit", "--no-fund"]))
 }
 
 fn npm() -> Command {

@@ -102,7 +102,7 @@ impl Id {
             && letters.bytes().all(|byte| byte.is_ascii_uppercase())
             && (1..=2).contains(&digits.len())
             && !NAMES.contains(&word);
-        Some(Id { letters: letters.to_owned(), number: digits.parse().ok()? }).filter(|_| good)
+        good.then_some(Id { letters: letters.to_owned(), number: digits.parse().ok()? })
     }
 
     /// Returns the IDs that a line cites, expanding ranges such as `KV-1 to KV-7` and `KV-1..KV-7`.

@@ -1,5 +1,7 @@
 //! Reads age key files, and encrypts and decrypts in the age format.
 
+#![expect(deprecated, reason = "existing key files and archives use X25519, and earlier releases read no other type")]
+
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
@@ -19,7 +21,7 @@ const KEYS_MAX: usize = 32;
 /// key. Errors never quote the file.
 pub fn load_keys(path: &Path) -> Result<Arc<dyn Cipher>, String> {
     // Do not print a private key that was given in place of a file name.
-    if path.to_string_lossy().to_ascii_uppercase().contains("AGE-SECRET-KEY-1") {
+    if cetera_formats::contains_age_key(&path.to_string_lossy().to_ascii_uppercase()) {
         return Err("expected the name of a key file, but got a private key; save the key in a file".to_owned());
     }
     let (name, mut data) = (path.display(), Vec::new());

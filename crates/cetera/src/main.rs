@@ -4,8 +4,6 @@
 
 #![deny(unsafe_code)]
 
-#[allow(unsafe_code)]
-mod allocator;
 mod commands;
 mod completion;
 mod dev;
@@ -17,8 +15,9 @@ mod usage;
 use std::ffi::OsString;
 use std::path::Path;
 
+/// The server constantly frees small buffers on a different thread than the one that allocated them.
 #[global_allocator]
-static ALLOCATOR: allocator::Allocator = allocator::Allocator;
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Runs before the allocator's own constructor, which would otherwise fault in two huge pages.
 // SAFETY: the section holds pointers to C functions. This one makes two system calls and needs no runtime.
@@ -31,7 +30,7 @@ static DISABLE_HUGE_PAGES: extern "C" fn() = cetera_server::memory::pages::disab
 fn main() {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     name_service::use_built_in_sources();
-    cetera_server::memory::set_purge(|force| allocator::mi_collect(force));
+    cetera_server::memory::set_purge(mimalloc::collect);
     cetera_proxy::grpc::set_default_memory_limit(cetera_server::memory::cgroup_limit);
     cetera_config::set_commit(env!("CETERA_COMMIT"));
     let mut args: Vec<OsString> = std::env::args_os().collect();

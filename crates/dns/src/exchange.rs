@@ -29,7 +29,7 @@ pub(crate) async fn exchange(
     let mut query = Packet::new_query(id);
     query.set_flags(PacketFlag::RECURSION_DESIRED);
     query.questions.push(Question::new(Name::new_unchecked(name), kind.into(), CLASS::IN.into(), false));
-    *query.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: UDP_BYTES_ADVERTISED, version: 0 });
+    *query.opt_mut() = Some(OPT { opt_codes: Vec::new(), udp_packet_size: UDP_BYTES_ADVERTISED, version: 0, flags: 0 });
     let bytes = query.build_bytes_vec().map_err(|_| io::Error::other("cannot marshal DNS message"))?;
     let timed_out = |_| io::Error::other("i/o timeout");
     if !config.tcp_only

@@ -137,11 +137,11 @@ pub(crate) fn record_hash(revision: Revision, tombstone: bool, payload: &[u8]) -
     };
     let place = revision.sub as u64 * 2 + u64::from(tombstone);
     let mut hash = fold(revision.main as u64 ^ SECRET[0], place ^ SECRET[1]);
-    let mut chunks = payload.chunks_exact(16);
-    for chunk in &mut chunks {
+    let (chunks, rest) = payload.as_chunks::<16>();
+    for chunk in chunks {
         hash = fold(word(&chunk[..8]) ^ SECRET[2], word(&chunk[8..]) ^ hash);
     }
-    let (low, high) = chunks.remainder().split_at(chunks.remainder().len().min(8));
+    let (low, high) = rest.split_at(rest.len().min(8));
     hash = fold(word(low) ^ SECRET[3], word(high) ^ hash);
     fold(hash ^ payload.len() as u64, SECRET[1])
 }

@@ -138,8 +138,8 @@ fn string(value: &Any<'_>) -> Option<String> {
         Tag::NumericString => text(|byte| byte.is_ascii_digit() || *byte == b' '),
         Tag::T61String => Some(bytes.iter().copied().map(char::from).collect()),
         Tag::BmpString if bytes.len().is_multiple_of(2) => {
-            let units = bytes.strip_suffix(&[0, 0]).unwrap_or(bytes).chunks_exact(2);
-            let units = units.map(|two| u32::from(u16::from_be_bytes([two[0], two[1]])));
+            let (units, _) = bytes.strip_suffix(&[0, 0]).unwrap_or(bytes).as_chunks();
+            let units = units.iter().map(|two| u32::from(u16::from_be_bytes(*two)));
             units.map(|unit| char::from_u32(unit).filter(|_| !matches!(unit, 0xfdd0..=0xfdef | 0xfffe..))).collect()
         }
         _ => None,

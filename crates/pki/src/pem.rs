@@ -105,7 +105,7 @@ pub fn parse(bytes: &[u8]) -> Pem {
 /// Decodes lossily, because the text around the blocks may be in any encoding.
 fn text(bytes: &[u8]) -> String {
     let utf16 = |number: fn([u8; 2]) -> u16, bytes: &[u8]| {
-        let numbers: Vec<u16> = bytes.chunks_exact(2).map(|two| number([two[0], two[1]])).collect();
+        let numbers: Vec<u16> = bytes.as_chunks().0.iter().copied().map(number).collect();
         String::from_utf16_lossy(&numbers)
     };
     match bytes {

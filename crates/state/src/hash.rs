@@ -37,13 +37,13 @@ pub(crate) fn fingerprint(kind: Kind, numbers: &[u64], bytes: &[u8]) -> u64 {
     for &number in numbers {
         state = fold(state ^ number, MULTIPLY).wrapping_add(number);
     }
-    let mut chunks = bytes.chunks_exact(8);
-    for chunk in &mut chunks {
-        let number = u64::from_le_bytes(chunk.try_into().expect("chunks are eight bytes long"));
+    let (chunks, rest) = bytes.as_chunks();
+    for chunk in chunks {
+        let number = u64::from_le_bytes(*chunk);
         state = fold(state ^ number, MULTIPLY).wrapping_add(number);
     }
     let mut tail = [0; 8];
-    tail[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
+    tail[..rest.len()].copy_from_slice(rest);
     state = fold(state ^ u64::from_le_bytes(tail), MULTIPLY);
     fold(state ^ bytes.len() as u64, FINISH)
 }

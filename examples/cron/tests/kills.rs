@@ -116,7 +116,7 @@ async fn is_killed_on_request(client: &Client) {
 
 /// Writes that have nothing to do with it.
 async fn load(client: &Client) {
-    for n in 0_u64.. {
+    for n in 0..=u64::MAX {
         // It may fail while members are away.
         let _ = client.put(format!("load/{}", n % 100), vec![b'x'; 1000]).await;
     }

@@ -515,7 +515,7 @@ impl WatchClient {
         let ended = self.listen(&mut stream).await;
         // A watcher that starts past the target may finish before it is created.
         let expected_through = match (&ended, *self.shared.phase.borrow()) {
-            (Ended::Done(_), Phase::CatchUp(target)) => Some(target).filter(|_| stream.created),
+            (Ended::Done(_), Phase::CatchUp(target)) => stream.created.then_some(target),
             _ => None,
         };
         self.shared.recorder.ended(watcher, expected_through);

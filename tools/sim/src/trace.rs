@@ -85,13 +85,13 @@ impl Trace {
 /// Returns a 64-bit hash.
 pub(crate) fn digest(bytes: &[u8]) -> u64 {
     let mut hash = bytes.len() as u64 ^ MULTIPLY;
-    let mut chunks = bytes.chunks_exact(8);
-    for chunk in &mut chunks {
-        let number = u64::from_le_bytes(chunk.try_into().expect("chunks of eight"));
+    let (chunks, rest) = bytes.as_chunks();
+    for chunk in chunks {
+        let number = u64::from_le_bytes(*chunk);
         hash = fold(hash ^ number, MULTIPLY).wrapping_add(number);
     }
     let mut tail = [0; 8];
-    tail[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
+    tail[..rest.len()].copy_from_slice(rest);
     fold(hash ^ u64::from_le_bytes(tail), MULTIPLY)
 }
 

@@ -26,7 +26,7 @@ pub(super) struct Component {
 /// The crates that contain a C library, with its repository on GitHub and the header that has its version.
 const C_LIBRARIES: [(&str, &str, &str); 3] = [
     ("aws-lc-sys", "aws/aws-lc", "aws-lc/include/openssl/base.h"),
-    ("libmimalloc-sys", "microsoft/mimalloc", "c_src/mimalloc/v3/include/mimalloc.h"),
+    ("libmimalloc-sys", "microsoft/mimalloc", "mimalloc/include/mimalloc.h"),
     ("zstd-sys", "facebook/zstd", "zstd/lib/zstd.h"),
 ];
 /// The crates that declare a native library, but contain none.

@@ -15,7 +15,7 @@ const OLD_ETCD: &str = "3.6.14";
 
 /// The committed counts per operation, and the compiler that built their server.
 const COUNTS: &str = "docs/reference/benchmarks/counts.jsonl";
-const COUNTS_RUST: &str = "1.95.0";
+const COUNTS_RUST: &str = "1.100.1";
 
 /// The Debian packages that build the image, and run it in a network with DNS.
 const IMAGE_PACKAGES: [&str; 8] = [

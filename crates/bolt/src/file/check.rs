@@ -32,7 +32,7 @@ impl<S: ReadAt> PagedFile<S> {
         while at < end {
             let buffer = self.bytes_at(place.offset + at, (end - at).min(STEP_BYTES))?;
             at += buffer.len() as u64;
-            for page in buffer.chunks_exact(8).map(|bytes| u64_at(bytes, 0)) {
+            for page in buffer.as_chunks::<8>().0.iter().map(|bytes| u64_at(bytes, 0)) {
                 if !(2..pages).contains(&page) {
                     return Err(bad(Flaw::Beyond(page, pages)));
                 }

@@ -148,7 +148,7 @@ fn free(members: usize) -> Result<Vec<Place>, String> {
         let found = candidates.find_map(|port| Some((port, TcpListener::bind(address(port)).ok()?)));
         held.push(found.ok_or("cannot find enough free ports")?);
     }
-    let pairs = held.chunks_exact(2).enumerate();
+    let pairs = held.as_chunks::<2>().0.iter().enumerate();
     Ok(pairs
         .map(|(n, ports)| Place { name: name(n), client: address(ports[0].0), peer: address(ports[1].0) })
         .collect())

@@ -214,7 +214,7 @@ impl Route {
             Route::Page(path, suffix, _) => {
                 let response = client.get(&format!("{path}{suffix}")).await?;
                 let is_missing = response.status() == StatusCode::NOT_FOUND;
-                Some(read_body(response).await.to_vec()).filter(|_| !is_missing)
+                (!is_missing).then_some(read_body(response).await.to_vec())
             }
         }
     }

@@ -60,7 +60,7 @@ async fn assert_rejected(pieces: &[&str], closes: bool, expected: &str) {
             }
         };
         let serving = async {
-            let _open = Some(respond(&listener, pieces).await).filter(|_| !closes);
+            let _open = (!closes).then_some(respond(&listener, pieces).await);
             pending().await
         };
         let error = race(dialing, serving).await.unwrap();

@@ -118,7 +118,7 @@ impl Group {
         let Some(progress) = self.raw.raft.mut_prs().get_mut(member) else { return };
         let window = self.windows.members.entry(member).or_default();
         if progress.state != ProgressState::Probe || received > 0 {
-            window.confirmed = Some(received).filter(|_| progress.state == ProgressState::Probe);
+            window.confirmed = (progress.state == ProgressState::Probe).then_some(received);
         }
         while let Some((_, bytes)) = window.runs.pop_front_if(|(index, _)| *index <= received.max(progress.matched)) {
             window.bytes -= bytes;

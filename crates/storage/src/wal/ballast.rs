@@ -21,7 +21,7 @@ pub fn fill(vfs: &dyn Vfs, dir: &Path, bytes: u64, seed: u64) -> io::Result<()> 
     let (start, piece, mut rng) = (file.len()?, (bytes / PIECES).max(8), Rng::new(seed));
     let mut data = vec![0; piece as usize];
     for at in (start..bytes).step_by(data.len()) {
-        data.chunks_exact_mut(8).for_each(|word| word.copy_from_slice(&rng.next_u64().to_le_bytes()));
+        data.as_chunks_mut().0.fill_with(|| rng.next_u64().to_le_bytes());
         file.write_at(&[&data[..piece.min(bytes - at) as usize]], at)?;
         file.write_out(at, piece);
     }

@@ -143,7 +143,7 @@ impl Map {
 
     fn term(&self, index: u64) -> Option<u64> {
         let at = self.terms.partition_point(|(first, _)| *first <= index);
-        Some(self.terms[at.checked_sub(1)?].1).filter(|_| index <= self.last)
+        (index <= self.last).then_some(self.terms[at.checked_sub(1)?].1)
     }
 
     /// Returns whether the log continues from the entry with this index and term.

@@ -501,9 +501,8 @@ fn a_missing_segment_fails_the_open() {
     let (vfs, mut wal) = new_log();
     fill(&mut wal, 1..=30);
     let last = wal.segments.len() - 1;
-    for missing in 0..last {
+    for (missing, gone) in wal.segments.iter().enumerate().take(last) {
         let disk = vfs.crash(0);
-        let gone = &wal.segments[missing];
         disk.remove(&gone.path).unwrap();
         assert!(matches!(open(&disk, 0), Err(WalError::Gap { expected: 1, .. })), "segment {missing}");
         // If the checkpoint covers the missing segment, this is just an interrupted release.

@@ -99,7 +99,7 @@ pub(super) fn add(profile: &str, totals: &mut Totals) {
 fn allocates(function: &str) -> bool {
     matches!(
         function.trim_start_matches("mi_").trim_end_matches("_aligned"),
-        "malloc" | "calloc" | "zalloc" | "realloc"
+        "malloc" | "calloc" | "zalloc" | "realloc" | "wmalloc_small" | "wzalloc_small"
     )
 }
 

@@ -114,7 +114,7 @@ async fn load(settings: &Kubernetes, members: &Members) -> Result<Vec<i64>, Stri
 /// the second of each success. Never returns.
 async fn compact(address: String, updater: &RefCell<Updates>, started: Instant, interval: Duration, at: &mut Vec<f64>) {
     let mut revision = updater.borrow().revision;
-    for n in 0.. {
+    for n in 0..=u32::MAX {
         sleep_until((started + interval / 2 + interval * n).into()).await;
         let second = started.elapsed().as_secs_f64();
         let previous = std::mem::replace(&mut revision, updater.borrow().revision);

@@ -27,7 +27,7 @@ pub(super) fn start(fixture: &Rc<Fixture>, tasks: &mut JoinSet<()>, rng: &mut Rn
 
 async fn write(fixture: Rc<Fixture>, writer: u64, mut rng: Rng) {
     let client = fixture.client().with_timeout(TIMEOUT);
-    for n in 0_u64.. {
+    for n in 0..=u64::MAX {
         let first = rng.within(0, KEYS);
         // Several keys in one revision test that a watch never resumes mid-revision.
         let count = [1, 1, 1, 5][rng.within(0, 4) as usize];

@@ -36,10 +36,10 @@ impl Writer {
         // A link such as `/dev/stdout` may lead to a regular file.
         let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         if let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) {
-            let mut last = [b'\n'];
+            let mut last = *b"\n";
             let _ = File::open(path).and_then(|file| file.read_at(&mut last, metadata.len().saturating_sub(1)));
             let path = path.with_file_name(format!(".{}.open", path.file_name().unwrap_or_default().display()));
-            is_torn = last != [b'\n'];
+            is_torn = last != *b"\n";
             is_interrupted = is_torn || path.exists();
             flag = Some(path);
         }
