@@ -1,5 +1,6 @@
 // Records what etcd's JSON gateway answers, and the gRPC call behind each answer.
 //
+//	export GOEXPERIMENT=nojsonv2
 //	go run . ../recorded/*.txt     plays each script on a fresh etcd and writes the answers into it
 //	go run . -schema ../../schema.txt writes the calls and the fields of their messages, as etcd declares them
 //
