@@ -7,7 +7,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 import grpc
 import mvccpb_pb2 as mvcc
@@ -17,7 +16,6 @@ import services_pb2_grpc as services
 TTL_SECONDS = 10
 PAUSE_SECONDS = 0.02
 
-T = TypeVar("T")
 input_ended = threading.Event()
 
 
@@ -132,7 +130,7 @@ def lock(client: Client) -> None:
     client.leases.LeaseRevoke(pb.LeaseRevokeRequest(id=lease_id), metadata=client.metadata)
 
 
-def retry(call: Callable[[], T]) -> T:
+def retry[T](call: Callable[[], T]) -> T:
     while True:
         try:
             return call()

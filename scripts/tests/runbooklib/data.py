@@ -100,7 +100,7 @@ class Contents:
     roles: dict[str, object]
 
     @staticmethod
-    def read(host: Host) -> "Contents":
+    def read(host: Host) -> Contents:
         client = Client(host, "root")
         current = client.call("kv/range", **ALL_KEYS)
         contents = Contents(int(current["header"]["revision"]), {}, {}, {}, {}, {})

@@ -45,7 +45,7 @@ def eventually(check: Callable[[], object], interval_s: float = 0.2) -> None:
         try:
             check()
             return
-        except (AssertionError, ConnectionError, TimeoutError):
+        except AssertionError, ConnectionError, TimeoutError:
             if time.monotonic() > deadline or cancelled.wait(interval_s):
                 raise
 

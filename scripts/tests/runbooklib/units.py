@@ -23,7 +23,7 @@ class Unit:
     state_dir: str
 
     @staticmethod
-    def read(file: Path) -> "Unit":
+    def read(file: Path) -> Unit:
         settings = assignments(file.read_text(encoding="utf-8"))
         return Unit(
             name=file.stem,
