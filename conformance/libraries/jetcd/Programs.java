@@ -43,7 +43,7 @@ final class Programs {
 
     public static void main(String[] args) throws Exception {
         // The library's threads would keep the process alive.
-        Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
+        Thread.setDefaultUncaughtExceptionHandler((_, error) -> {
             error.printStackTrace();
             System.exit(1);
         });
