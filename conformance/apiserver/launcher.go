@@ -22,13 +22,11 @@ import (
 // Prevents parallel tests from choosing the same ports.
 var starting sync.Mutex
 
-// NewTestConfig returns the default settings. RunEtcd uses only the two that the tests change.
-func NewTestConfig(testing.TB) *embed.Config {
-	return &embed.Config{}
-}
+// T is the type by which the other packages pass a test.
+type T = testing.TB
 
 // RunEtcd starts one member for the duration of the test, and returns a client for it.
-func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
+func RunEtcd(t testing.TB, tweaks ...func(*embed.Config)) *kubernetes.Client {
 	starting.Lock()
 	defer starting.Unlock()
 	urls := freeURLs(t)
@@ -37,7 +35,12 @@ func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
 		"--listen-peer-urls="+urls[1], "--initial-advertise-peer-urls="+urls[1], "--initial-cluster=default="+urls[1],
 		// etcd waits for up to an election timeout when it starts.
 		"--heartbeat-interval=10", "--election-timeout=100")
-	if config != nil {
+	if len(tweaks) > 0 {
+		var config embed.Config
+		for _, tweak := range tweaks {
+			tweak(&config)
+		}
+		// The tests change only these two settings.
 		server.Args = append(server.Args, fmt.Sprint("--quota-backend-bytes=", config.QuotaBackendBytes),
 			fmt.Sprint("--watch-progress-notify-interval=", config.WatchProgressNotifyInterval))
 	}
