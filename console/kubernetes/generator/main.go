@@ -19,7 +19,7 @@ import (
 )
 
 // The version of k8s.io/api and k8s.io/apimachinery. Version 0.N belongs to Kubernetes 1.N.
-const version = "v0.37.4"
+const version = "v0.38.0"
 
 const meta = "k8s.io/apimachinery/pkg/apis/meta/v1"
 
