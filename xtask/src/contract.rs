@@ -17,7 +17,7 @@ const PLACES: [&str; 8] = ["conformance", "crates", "docs", "fuzz", "scripts", "
 /// Directories of generated or binary files.
 const NOT_READ: [&str; 3] = ["corpus", "findings", "target"];
 /// Names that look like row IDs.
-const NAMES: [&str; 5] = ["SHA-1", "SSH-2", "UTF-8", "UTF-16", "UTF-32"];
+const NAMES: [&str; 6] = ["PQ-1", "SHA-1", "SSH-2", "UTF-8", "UTF-16", "UTF-32"];
 /// The script runner's tests cite rows only as sample input, so they cover none.
 const RUNNER: &str = "tools/parity/";
 /// This file's tests cite undefined rows.

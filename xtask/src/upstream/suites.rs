@@ -87,7 +87,7 @@ pub(crate) fn compile() -> Result<PathBuf> {
 fn go() -> Command {
     let mut go = Command::new("nice");
     go.args(["-n", "19", "go"]).current_dir(shell::root().join(MODULE));
-    go.envs([("GOFLAGS", "-mod=readonly"), ("GOWORK", "off"), ("CGO_ENABLED", "0")]);
+    go.envs([("GOFLAGS", "-mod=readonly"), ("GOWORK", "off"), ("CGO_ENABLED", "0"), ("GOEXPERIMENT", "nojsonv2")]);
     go
 }
 
