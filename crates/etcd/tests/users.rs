@@ -209,7 +209,8 @@ async fn signed_tokens_are_accepted_by_etcd_and_cetera() {
 async fn check_signed_tokens(with_etcd: bool) {
     let folder = tempfile::tempdir().expect("a folder");
     let key = folder.path().join("key.pem");
-    std::fs::write(&key, rcgen::KeyPair::generate().expect("a key").serialize_pem()).expect("written");
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
+    std::fs::write(&key, pair.serialize_pem()).expect("written");
     let kind = format!("jwt,sign-method=ES256,priv-key={}", key.display());
     let server = Options::new().flag("auth-token", &kind).start().expect("a server");
     let mut endpoints = vec![server.endpoint().to_string()];

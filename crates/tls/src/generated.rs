@@ -91,7 +91,7 @@ impl Generated {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyCertSign];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        let key = key.map_or_else(rcgen::KeyPair::generate, Ok).map_err(failed)?;
+        let key = key.map_or_else(crate::issue::new_key, Ok).map_err(failed)?;
         let certificate = params.self_signed(&key).map_err(failed)?;
         Ok(Made { certificate: certificate.pem(), key: key.serialize_pem() })
     }

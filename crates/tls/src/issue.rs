@@ -2,8 +2,13 @@
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
 };
+
+/// Generates a P-256 key. rcgen's default, P-384, makes every handshake slower.
+pub(crate) fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+}
 
 /// Returns the CA, the certificate for `host` and its key, as PEM. The CA's key is discarded, so nothing could renew the
 /// certificate, and it is valid until the year 4096.
@@ -12,7 +17,7 @@ pub fn issue(common_name: &str, host: &str) -> Result<[String; 3], String> {
         let mut params = CertificateParams::new(hosts)?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
-        Ok::<_, rcgen::Error>((params, KeyPair::generate()?))
+        Ok::<_, rcgen::Error>((params, new_key()?))
     };
     let issue = || {
         let (mut ca, ca_key) = named(&format!("{common_name}-ca"), Vec::new())?;

@@ -199,6 +199,8 @@ async fn a_certificate_is_generated_once_and_reused() {
     first.keep_generated().expect("written");
     let read = || std::fs::read(fixtures.join("cert.pem")).expect("kept");
     let kept = read();
+    let key = rcgen::KeyPair::from_pem(&std::fs::read_to_string(fixtures.join("key.pem")).expect("a file"));
+    assert_eq!(key.expect("a key").algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
     let again = load(settings());
     again.keep_generated().expect("nothing to do");
     assert_eq!(read(), kept);

@@ -39,7 +39,7 @@ fn authority(name: &str) -> Authority {
 fn signed(by: &Authority, serial: u64) -> (String, String) {
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_string()]).expect("an address");
     params.serial_number = Some(SerialNumber::from(serial));
-    let key = KeyPair::generate().expect("a key");
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     (params.signed_by(&key, by).expect("a certificate").pem(), key.serialize_pem())
 }
 

@@ -25,8 +25,9 @@ impl Identity {
     fn generate() -> Result<Identity, rcgen::Error> {
         let mut ca = CertificateParams::default();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?;
-        let (mut params, key) = (CertificateParams::new(["127.0.0.1".to_owned()])?, KeyPair::generate()?);
+        let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)?;
+        let (mut params, key) =
+            (CertificateParams::new(["127.0.0.1".to_owned()])?, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?);
         params.distinguished_name.push(DnType::CommonName, "bench");
         // Kubernetes treats this organization as its group of administrators.
         params.distinguished_name.push(DnType::OrganizationName, "system:masters");
