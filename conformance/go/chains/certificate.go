@@ -52,7 +52,7 @@ var (
 	hostNames     = [][]byte{
 		dns("etcd.a.test"), dns("Etcd.A.TEST"), dns("*.a.test"), dns("*.A.test"), dns("a.test"), dns("*.test"),
 		dns("*"), dns("e*.a.test"), dns("*.*.test"), dns("etcd.a.test."), dns("*.etcd.a.test"), dns("10.0.0.1"),
-		dns(""), dns("b.test"), dns("ba.test"), ip("10.0.0.1"), ip("10.1.0.1"), ip("::ffff:10.0.0.1"), ip("fd00::1"),
+		dns(""), dns("b.test"), dns("ba.test"), ip("10.0.0.1"), ip("10.1.0.1"), ip("fd00::1"),
 	}
 	otherNames = [][]byte{
 		email("me@a.test"), email("Me@A.test"), email(`"me"@a.test`), email("you@x.a.test"), email("me@b.test"),
@@ -82,7 +82,7 @@ func (g *generator) name(common string) []byte {
 		other = attribute(pick(g, "2.5.4.10", "2.5.4.3", "1.2.840.113549.1.9.1"), pick(g,
 			text(tagPrintable, "A & *"), text(tagUTF8, "Müller"), text(tagUTF8, ""), text(0x14, "M\xfcller"),
 			text(0x16, "a@b"), text(0x1e, "\x00a\x00\x00"), text(0x12, "1 2"), text(tagPrintable, "a"),
-			pick(g, text(tagPrintable, "a_b"), text(tagUTF8, "\xff"), text(0x1e, "a"), text(0x1a, "a"), integer(1))))
+			pick(g, text(tagPrintable, "a_b"), text(tagUTF8, "\xff"), text(0x1e, "a"))))
 	}
 	return sequence(other, attribute("2.5.4.3", text(tagUTF8, common)))
 }

@@ -2,6 +2,9 @@
 //
 // The Rust test in crates/etcd/src/tls/differential.rs runs it and requires the same verdicts. The seed determines the
 // structure of each chain, but not the keys or the current time.
+//
+// etcd 3.7 is built with Go 1.26, so the chains omit two inputs whose verdict changed in Go 1.27: an IPv4-mapped
+// alternative name, and a name attribute that is not one of the usual string types. Rust tests cover those.
 package main
 
 import (

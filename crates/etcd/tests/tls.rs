@@ -121,6 +121,15 @@ async fn a_self_signed_certificate_can_be_its_own_ca() {
     assert!(cause(read(server(&pair, None), Tls::new().ca_pem(other.pem())).await).contains("TLS"));
 }
 
+/// etcd 3.7 accepts such a certificate, although Go 1.27 does not.
+#[tokio::test]
+async fn an_ipv4_mapped_alternative_name_matches_its_ipv4_address() {
+    let ours = authority("one");
+    let mapped = rcgen::SanType::IpAddress("::ffff:127.0.0.1".parse().expect("an address"));
+    let pair = signed(&ours, |params| params.subject_alt_names = vec![mapped]);
+    assert_eq!(read(server(&pair, None), Tls::new().ca_pem(ours.pem())).await, Ok(()));
+}
+
 #[tokio::test]
 async fn the_client_certificate_is_sent_on_request() {
     let ours = authority("one");

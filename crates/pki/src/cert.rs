@@ -172,6 +172,15 @@ mod tests {
         }
     }
 
+    /// etcd 3.7 rejects such attributes, although Go 1.27 accepts them.
+    #[test]
+    fn name_attributes_of_other_types_are_invalid() {
+        for tag in [Tag::VisibleString, Tag::Integer] {
+            assert_eq!(string(&Any::from_tag_and_data(tag, b"a")), None);
+        }
+        assert_eq!(string(&Any::from_tag_and_data(Tag::Utf8String, b"a")).as_deref(), Some("a"));
+    }
+
     #[test]
     fn times_are_formatted_in_utc() {
         assert_eq!(format_time(951_782_461), "2000-02-29 00:01:01 UTC");
