@@ -25,8 +25,8 @@ exec chrt --fifo 2 valgrind --quiet --tool=callgrind --collect-systime=yes --com
   --vgdb-prefix="$0.vgdb" --callgrind-out-file="$0.out" "$COUNTED_SERVER" "$@"
 "#;
 
-/// Ends the name of the function that encodes each peer message.
-const PEER_ENCODER: &str = "peer::frame::Encoder::push";
+/// Ends the name of the function that encodes each peer message, with Rust's current and legacy symbol mangling.
+const PEER_ENCODER: [&str; 2] = ["peer::frame::Encoder>::push", "peer::frame::Encoder::push"];
 
 /// Checks for Valgrind, and sets the CPU and priority of the main thread. The servers inherit the CPU.
 pub(super) fn prepare() -> Result<(), String> {
@@ -79,7 +79,7 @@ pub(super) fn add(profile: &str, totals: &mut Totals) {
             Some(("calls", calls)) => {
                 if allocates(callee) && !allocates(function) {
                     count("allocations", calls, 0);
-                } else if callee.ends_with(PEER_ENCODER) {
+                } else if PEER_ENCODER.iter().any(|name| callee.ends_with(name)) {
                     count("peer_messages", calls, 0);
                 }
                 // The next line repeats the callee's cost.
@@ -136,8 +136,8 @@ mod tests {
     #[test]
     fn a_profile_counts_each_cost_once() {
         let profile = "events: Ir sysCount sysTime\nsummary: 135 9 1\n\
-            fn=step\n0 100\ncfn=realloc\ncalls=3 0\n0 20\n\
-            cfn=cetera_peer::frame::Encoder::push'2\ncalls=4 0\n0 0\n\
+            fn=step\n0 100\ncfn=realloc\ncalls=2 0\n0 20\ncfn=mi_wmalloc_small\ncalls=1 0\n0 0\n\
+            cfn=<cetera_peer::frame::Encoder>::push'2\ncalls=4 0\n0 0\n\
             fn=realloc\n0 20\ncfn=malloc\ncalls=1 0\n0 0\n\
             fn=write\n+1 10 2 1\nfn=clock_gettime@@GLIBC_2.17\n* 5 7\ntotals: 135 9 1\n";
         let mut totals = Totals::new();
