@@ -82,6 +82,8 @@ pub struct Row {
     pub supervisor: Option<&'static str>,
     /// Requests for keys are rejected.
     pub withholds_keys: bool,
+    /// The members' data may differ even if their logs match, so the status does not call them up to date.
+    pub doubts_data: bool,
     /// Requests that require a leader are rejected.
     pub is_stale: bool,
     /// No action may make the quorum depend on this member.

@@ -182,7 +182,8 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     let voters = members.iter().filter(|member| !member.is_learner);
     // The leader stays in contact with a voter whose disk hangs.
     let acknowledges = |voter: &&Listed| voter.is_active && !conditions_of(voter).any(|row| row.is_silent);
-    let (up, total) = (voters.clone().filter(|voter| voter.is_current).count(), voters.clone().count());
+    let is_up = |voter: &&Listed| voter.is_current && !conditions_of(voter).any(|row| row.withholds_keys);
+    let (up, total) = (voters.clone().filter(is_up).count(), voters.clone().count());
     if voters.filter(acknowledges).count() <= total / 2 {
         return None;
     }
@@ -256,6 +257,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     let is_healthy = !findings.iter().any(|finding| finding.degrades);
     connected.retain(|voter| !conditions_of(voter).any(|row| row.is_unreliable));
     let failures_tolerated = connected.len().saturating_sub(total / 2 + 1);
+    let is_in_doubt = findings.iter().filter_map(Finding::condition).any(|it| it.row().doubts_data);
     let summary = format!(
         "The cluster {}. {}, and {} is the leader. It {}{}.",
         match (is_healthy, view.alarms.is_empty()) {
@@ -265,6 +267,10 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
         },
         match total {
             1 => "It has one voting member".to_owned(),
+            _ if is_in_doubt => {
+                let have = if up == 1 { "has" } else { "have" };
+                format!("The members' data may differ, although {up} of {total} voting members {have} the latest log")
+            }
             _ => format!("{up} of {total} voting members {} up to date", if up == 1 { "is" } else { "are" }),
         },
         view.member(view.leader).map_or_else(|| format!("{:x}", view.leader), Listed::label),
@@ -591,6 +597,30 @@ mod tests {
             );
             assert!(format!("{status:?}").contains(text), "{status:?}");
         }
+    }
+
+    #[test]
+    fn a_member_whose_data_may_be_wrong_is_not_called_up_to_date() {
+        let summary = |own: Report, others: [Report; 2]| {
+            let mut survey = Survey::default();
+            others.into_iter().for_each(|it| survey.insert(it.peer_urls[0].clone(), Ok(it)));
+            Status::of(&own, &survey).summary
+        };
+        let second = |condition| {
+            let mut report = member(2, 1);
+            report.add(Finding::own(condition));
+            summary(member(1, 1), [report, member(3, 1)])
+        };
+        let alarmed = Report { alarms: vec![AlarmType::Corrupt as i32], ..member(1, 1) };
+        for text in
+            [summary(alarmed, [member(2, 1), member(3, 1)]), second(Condition::Corrupt), second(Condition::Disputed)]
+        {
+            assert!(text.contains("data may differ") && !text.contains("up to date"), "{text}");
+        }
+        for text in [Condition::FencedMigrating, Condition::Outdated].map(second) {
+            assert!(text.contains("2 of 3 voting members are up to date"), "{text}");
+        }
+        assert!(second(Condition::DiskSlow).contains("3 of 3 voting members are up to date"));
     }
 
     #[test]

@@ -47,6 +47,7 @@ const NOTICE: Row = Row {
     error: None,
     supervisor: None,
     withholds_keys: false,
+    doubts_data: false,
     is_stale: false,
     is_unreliable: false,
     is_silent: false,
@@ -144,6 +145,7 @@ conditions! {
         readyz: Some(("data_corruption", "alarm activated: CORRUPT")),
         health: Some("ALARM CORRUPT"),
         waivers: &["exclude=CORRUPT"],
+        doubts_data: true,
         ..CRITICAL
     },
     NoSpaceAlarm = "nospace_alarm" => Row {
@@ -196,6 +198,7 @@ conditions! {
         remedy: "See its log, and follow the recovery guide.",
         rationale: "It keeps serving the data that is intact.",
         error: Some("etcdserver: unhealthy cluster: some data is corrupt"),
+        doubts_data: true,
         is_unreliable: true,
         ..CRITICAL
     },
@@ -205,6 +208,7 @@ conditions! {
             follows, see the recovery guide.",
         rationale: "No majority has decided which member is right.",
         error: Some("etcdserver: unhealthy cluster: the data differs from another member's"),
+        doubts_data: true,
         ..CRITICAL
     },
     ClusterConflict = "cluster_conflict" => Row {
