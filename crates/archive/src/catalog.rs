@@ -10,8 +10,6 @@ use crate::{Error, Store};
 
 /// A listing may be incomplete, so this many numbers before the last timeline are read even if they are not listed.
 const UNLISTED_MAX: u32 = 32;
-/// The problem of an intact object whose timeline ID differs from that of its timeline.
-pub(crate) const FOREIGN: &str = "it belongs to another cluster or timeline";
 
 /// Returns the numbers that may have a timeline record, in ascending order. The last one has a record.
 pub fn numbers(store: &dyn Store) -> Result<Vec<u32>, Error> {
@@ -120,7 +118,6 @@ impl Catalog {
     /// Loads a timeline that has reached the numbered head `known`.
     fn load_from(store: &dyn Store, number: u32, timeline: Timeline, known: u64) -> Result<Self, Error> {
         let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
-        let foreign = |path: &str| Error::corrupt(path, FOREIGN);
         let is_owner = succession::is_owner(store, number, &timeline)?;
         // Read the head first, so that the listing includes everything that it describes.
         let last_head = last_head(store, number, known, true)?;
@@ -141,9 +138,12 @@ impl Catalog {
             if file == layout::MANIFEST
                 && let Some(manifest) = tolerate(records::read::<Manifest>(store, &object.path), &mut problems)?
             {
-                match manifest.timeline_id == timeline.id && manifest.mark.index == name.index {
-                    true => bases.push(Base { name, manifest }),
-                    false => problems.push(foreign(&object.path)),
+                if manifest.timeline_id != timeline.id {
+                    problems.push(Error::Foreign { path: object.path.clone() });
+                } else if manifest.mark.index != name.index {
+                    problems.push(Error::corrupt(&object.path, "its name does not match the base that it describes"));
+                } else {
+                    bases.push(Base { name, manifest });
                 }
             }
             base_files.push((name, object));
@@ -154,7 +154,9 @@ impl Catalog {
         if let Some(missed) = later.filter(|it| it - 1 > last_head) {
             return Self::load_from(store, number, timeline, missed);
         }
-        problems.extend(head.take_if(|head| head.timeline_id != timeline.id).map(|_| foreign(&path)));
+        if head.take_if(|head| head.timeline_id != timeline.id).is_some() {
+            problems.push(Error::Foreign { path: path.clone() });
+        }
         bases.retain(|Base { name, manifest }| {
             let lost = [&manifest.snapshot, &manifest.tables].into_iter().find_map(|file| {
                 let path = name.path(number, &file.name);
@@ -182,7 +184,7 @@ impl Catalog {
     /// Returns the bases that another timeline wrote under the same number.
     pub(crate) fn foreign_bases(&self) -> impl Iterator<Item = BaseName> {
         self.problems.iter().filter_map(|problem| match problem {
-            Error::Corrupt { path, cause } if cause == FOREIGN => Some(BaseName::parse(self.number, path)?.0),
+            Error::Foreign { path } => Some(BaseName::parse(self.number, path)?.0),
             _ => None,
         })
     }

@@ -94,7 +94,7 @@ impl Chunk {
     pub fn read(store: &dyn Store, (timeline, id): (u32, Hex), name: ChunkName) -> Result<Self, Error> {
         let chunk = Self::download(store, timeline, name)?;
         if chunk.header.timeline_id != id {
-            return Err(Error::corrupt(&chunk.path, crate::catalog::FOREIGN));
+            return Err(Error::Foreign { path: chunk.path });
         }
         Ok(chunk)
     }

@@ -11,6 +11,9 @@ pub enum Error {
     /// The object at `path` is damaged, or does not belong where it was found.
     #[error("{path} is corrupt: {cause}")]
     Corrupt { path: String, cause: String },
+    /// The object at `path` is intact, but another timeline wrote it under the same number.
+    #[error("{path} belongs to another cluster or timeline")]
+    Foreign { path: String },
     /// Two intact objects of one timeline come from logs that have diverged.
     #[error(
         "{one} and {other} come from different logs, so two clusters have used this URL; to restore a point after they \

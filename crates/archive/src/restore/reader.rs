@@ -102,7 +102,7 @@ pub(super) fn explain(error: &Error) -> String {
 /// Returns whether an error concerns one object, so that other objects may still be usable.
 pub(super) fn is_damage(error: &Error) -> bool {
     match error {
-        Error::Corrupt { .. } | Error::Forked { .. } | Error::Key { .. } => true,
+        Error::Corrupt { .. } | Error::Foreign { .. } | Error::Forked { .. } | Error::Key { .. } => true,
         Error::Store(error) => error.kind != StoreErrorKind::Unavailable,
         Error::Scratch(_) | Error::Unrestorable { .. } | Error::Other(_) => false,
     }

@@ -48,12 +48,13 @@ fn damaged_and_foreign_records_are_reported_and_ignored() {
     let catalog = load(&store);
     assert_eq!(windows(&catalog), [(7, 9)]);
     let named = catalog.problems.iter().map(|problem| match problem {
-        Error::Corrupt { path, .. } => path.clone(),
+        Error::Corrupt { path, .. } | Error::Foreign { path } => path.clone(),
         problem => panic!("{problem}"),
     });
     let manifests = [1, 2, 3].map(|index| path(index, MANIFEST));
     let expected = [&[layout::head(NUMBER)], &manifests[..], &[path(4, TABLES), path(5, SNAPSHOT)]].concat();
     assert_eq!(named.collect::<Vec<_>>(), expected);
+    assert_eq!(catalog.foreign_bases().map(|name| name.index).collect::<Vec<_>>(), [2]);
 }
 
 #[test]

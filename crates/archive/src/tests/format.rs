@@ -100,7 +100,8 @@ fn a_chunk_must_match_its_timeline_and_name() {
     }
     let read = |id, name| Chunk::read(&store, (NUMBER, id), name).map(drop);
     read(ID, NAME).unwrap();
-    assert!(read(Hex(1), NAME).unwrap_err().to_string().contains("another cluster or timeline"));
+    let foreign = read(Hex(1), NAME).unwrap_err().to_string();
+    assert!(foreign.contains("another cluster or timeline") && !foreign.contains("corrupt"), "{foreign}");
     assert!(read(ID, renamed).unwrap_err().to_string().contains("its name does not match"));
     store.set_faults(Faults { lost_percent: 100, ..Faults::default() });
     assert!(matches!(read(ID, NAME), Err(Error::Store(_))));
