@@ -224,10 +224,12 @@ impl Archiver {
             )),
         }
         if let Some((start, ahead)) = start.zip(ahead) {
+            let (theirs, ours) = (ahead.end.revision, start.mark.revision);
+            let reason = if theirs > ours { "" } else { " but may not continue that timeline's log" };
             shared.warn(format!(
-                "the backup archive may have writes that this cluster lacks: an earlier timeline reaches revision {}, \
-                 and timeline {number} starts at revision {}; compare them with `cetera backup list`",
-                ahead.end.revision, start.mark.revision
+                "the backup archive may have writes that this cluster lacks: an earlier timeline reaches revision \
+                 {theirs}, and timeline {number} starts at revision {ours}{reason}; compare them with `cetera backup \
+                 list`"
             ));
         }
         if ignores_conditions && !std::mem::replace(&mut claims.has_warned, true) {

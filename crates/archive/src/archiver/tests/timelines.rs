@@ -370,9 +370,11 @@ fn a_forced_cluster_that_is_older_than_the_archive_says_so() {
             cluster.elect(1);
             (0..9).for_each(|_| _ = cluster.put("other", ""));
         });
-        let is_warned = next.warnings(1).iter().any(|warning| warning.contains("writes that this cluster lacks"));
+        let warning = next.warnings(1).into_iter().find(|warning| warning.contains("writes that this cluster lacks"));
         let is_ahead = next.catalog().timeline.start.unwrap().earlier[0].is_ahead;
-        assert_eq!((is_warned, is_ahead), (writes == 0, writes == 0));
+        assert_eq!((warning.is_some(), is_ahead), (writes == 0, writes == 0));
+        // This cluster has the higher revision, so the revisions alone would contradict the warning.
+        assert!(warning.is_none_or(|warning| warning.contains("may not continue that timeline's log")));
     }
 }
 
