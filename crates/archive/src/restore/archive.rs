@@ -12,6 +12,9 @@ use crate::{Error, Store, layout};
 const LISTINGS_MAX: usize = 4;
 /// If no record is left, the timelines numbered below this are searched for bases.
 const UNLISTED_MAX: u32 = 32;
+/// A contender checks the owner once per interval, so it can be that late to see both the start and the end of the
+/// owner's silence.
+const REVIEW_INTERVALS: u64 = 2;
 const NEAREST: &str = "the nearest restorable point";
 
 #[derive(Debug)]
@@ -97,15 +100,27 @@ impl Archive {
     /// Returns how much longer the owner must stay silent before the newest contender counts as its successor. Until
     /// then, that contender may be a test cluster beside a running owner. `now_ms` is the time since the Unix epoch.
     pub fn unconfirmed_ms(&self, now_ms: u64) -> u64 {
+        self.silence_left_ms(now_ms, 0)
+    }
+
+    /// Returns how much longer the newest contender may need to take over the archive, if it is still running.
+    pub fn takeover_ms(&self, now_ms: u64) -> u64 {
+        self.silence_left_ms(now_ms, REVIEW_INTERVALS)
+    }
+
+    /// Returns the rest of the owner's silence, extended by `intervals` of the newest contender.
+    fn silence_left_ms(&self, now_ms: u64, intervals: u64) -> u64 {
         let claims: Vec<_> = self.catalogs.iter().map(Catalog::claim).collect();
         let contenders = Succession::of(&claims).contenders;
         let Some((&newest, earlier)) = contenders.split_last() else { return 0 };
         let Claim { timeline, head, .. } = claims[newest];
         // Older releases name no interval, and never take over.
         let Some((head, interval_ms)) = head.and_then(|head| Some((head, head.interval_ms?))) else { return 0 };
-        let silence_ms = earlier.iter().map(|at| silence_ms(claims[*at].head, interval_ms)).max().unwrap_or(0);
+        let Some(silence_ms) = earlier.iter().map(|at| silence_ms(claims[*at].head, interval_ms)).max() else {
+            return 0;
+        };
         let age_ms = head.mark.time_ms.max(now_ms.saturating_sub(SKEW_MS_MAX)).saturating_sub(timeline.created_ms);
-        silence_ms.saturating_sub(age_ms)
+        silence_ms.saturating_add(interval_ms.saturating_mul(intervals)).saturating_sub(age_ms)
     }
 
     /// Returns the highest revision that any timeline is known to have reached.

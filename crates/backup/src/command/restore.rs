@@ -88,8 +88,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Lists the archive. If a takeover is in progress, waits for its outcome, which decides what the latest state is.
 fn load(session: &Session, target: Target) -> Result<Archive, Exit> {
     let archive = session.load()?;
-    let unconfirmed_ms = |it: &Archive| it.unconfirmed_ms(jiff::Timestamp::now().as_millisecond().unsigned_abs());
-    let wait_ms = unconfirmed_ms(&archive);
+    let takeover_ms = |it: &Archive| it.takeover_ms(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    let wait_ms = takeover_ms(&archive);
     if wait_ms == 0 || target != Target::Latest || session.timeline.is_some() {
         return Ok(archive);
     }
@@ -102,7 +102,7 @@ fn load(session: &Session, target: Target) -> Result<Archive, Exit> {
         let left = Duration::from_millis(wait_ms).saturating_sub(started.elapsed());
         std::thread::sleep(left.min(TAKEOVER_POLL));
         let archive = session.load()?;
-        if left <= TAKEOVER_POLL || unconfirmed_ms(&archive) == 0 {
+        if left <= TAKEOVER_POLL || takeover_ms(&archive) == 0 {
             return Ok(archive);
         }
     }
