@@ -135,10 +135,33 @@ fn puts_resume_once_the_reserve_in_the_status_is_free() {
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
+fn the_status_suggests_deleting_keys_only_if_that_can_make_room() {
+    with_own_mounts(|| {
+        let (volumes, cluster) = start(&[400], &[AUTO]);
+        let (client, value) = (cluster[0].client(), noise(1, UNIT));
+        (0..16).for_each(|number| when_it_fits(|| put(&client, &format!("key/{number}"), &value)));
+        for (free, is_advised) in [(40, false), (86, true)] {
+            eventually("the advice for this much space", || {
+                // The member may release some of its log.
+                volumes[0].resize_to_leave(free * UNIT);
+                let text = await_finding(&cluster[0], "disk_full");
+                (text.contains("delete some") == is_advised).then_some(()).ok_or(text)
+            });
+        }
+        when_it_fits(|| client.call::<()>("KV/DeleteRange", &deletion("key/")));
+        compact(&client);
+        await_writes(&cluster[0]);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn the_status_says_how_to_free_the_records_of_the_latest_delete() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[400], &[AUTO]);
-        let client = cluster[0].client();
+        let (client, value) = (cluster[0].client(), noise(1, UNIT));
+        // The store must be larger than the missing space, or no delete could help.
+        (0..60).for_each(|number| when_it_fits(|| put(&client, &format!("large/{number}"), &value)));
         for key in ["key/1", "key/2", "key/3", "one", "other"] {
             when_it_fits(|| client.put(key, "value"));
         }

@@ -184,6 +184,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     let acknowledges = |voter: &&Listed| voter.is_active && !conditions_of(voter).any(|row| row.is_silent);
     let is_up = |voter: &&Listed| voter.is_current && !conditions_of(voter).any(|row| row.withholds_keys);
     let (up, total) = (voters.clone().filter(is_up).count(), voters.clone().count());
+    let with_space = voters.clone().filter(|voter| !conditions_of(voter).any(|row| row.lacks_space)).count();
     if voters.filter(acknowledges).count() <= total / 2 {
         return None;
     }
@@ -262,6 +263,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
         "The cluster {}. {}, and {} is the leader. It {}{}.",
         match (is_healthy, view.alarms.is_empty()) {
             (true, _) => "is healthy",
+            (false, true) if with_space <= total / 2 => "is available but degraded: it lacks the disk space for puts",
             (false, true) => "is available but degraded",
             (false, false) => "has an alarm",
         },
@@ -560,6 +562,7 @@ mod tests {
             report
         };
         let hung = |id| Report { findings: vec![Finding::own(Condition::DiskHung)], ..member(id, 1) };
+        let full = |id| Report { findings: vec![Finding::own(Condition::DiskFull)], ..member(id, 1) };
         let mut witness = hung(2);
         witness.members[2].codes = vec![Condition::DiskHung.code().to_owned()];
         let mut cut_off = member(2, 1);
@@ -572,6 +575,8 @@ mod tests {
             (vec![member(1, 1), hung(2), member(3, 1)], true, "cannot survive the failure"),
             (vec![member(1, 1), hung(2), hung(3)], false, "too many of its voting members need attention"),
             (vec![member(1, 1), witness, member(3, 1)], false, "not available"),
+            (vec![member(1, 1), full(2), member(3, 1)], true, "is available but degraded. 3 of 3"),
+            (vec![member(1, 1), full(2), full(3)], true, "degraded: it lacks the disk space for puts"),
             (vec![alarmed], true, "The NOSPACE alarm"),
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
             (vec![member(1, 1), unfit(2), member(3, 1)], true, "cannot survive the failure"),
@@ -592,7 +597,7 @@ mod tests {
             let status = Status::of(&reports[0], &survey);
             assert_eq!(
                 (status.is_healthy, status.has_quorum),
-                (text == "is healthy" || text.contains("lacks"), has_quorum),
+                (text == "is healthy" || text.contains("m2 lacks"), has_quorum),
                 "{status:?}"
             );
             assert!(format!("{status:?}").contains(text), "{status:?}");

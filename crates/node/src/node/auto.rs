@@ -111,7 +111,8 @@ impl Node {
                 let keys = view.totals_of_prefix(b"").keys;
                 let deleted = view.records_of_prefix(b"").revisions - keys;
                 // Nothing is reclaimed before a checkpoint, which needs all records on disk.
-                if is_compacted && keys == 0 || store.log().usage().lacks_space {
+                let can_reclaim = !store.log().usage().lacks_space && self.space.account.has_room_without_keys();
+                if is_compacted && keys == 0 || !can_reclaim {
                     finding.text = format!("{} {}", condition.row().message, Condition::DiskBehind.row().remedy);
                 } else if is_compacted && deleted > 1 && !self.has_slices() {
                     finding.text += &format!(
@@ -122,8 +123,9 @@ impl Node {
                 if self.has_slices() {
                     finding.text += " A compaction is running, and may free enough.";
                 }
-                if report.free_bytes.is_some_and(|free| free <= reserve) {
-                    finding.text += &format!(" Its reserve of {} MiB must stay free.", reserve.div_ceil(1 << 20));
+                if let Some(free) = report.free_bytes.filter(|free| *free <= reserve) {
+                    let (reserve, free) = (reserve.div_ceil(1 << 20), free >> 20);
+                    finding.text += &format!(" Its reserve of {reserve} MiB must stay free, and it has {free} MiB.");
                 }
             }
             report.add(finding);

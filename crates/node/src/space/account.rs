@@ -182,6 +182,12 @@ impl Account {
         Some(self.free.min(self.wal_free)).filter(|free| *free < UNLIMITED)
     }
 
+    /// Returns whether the store's volume would have room for puts if every key were deleted and compacted.
+    pub(crate) fn has_room_without_keys(&self) -> bool {
+        let empty = Budget { checkpoints: 0, leased: 0, ..self.budget };
+        self.free() + self.loan + self.usage.live + self.budget.checkpoints > empty.reserve()
+    }
+
     /// See [`Budget::spare`].
     pub(crate) fn spare(&self) -> u64 {
         if self.owes_checkpoint { 0 } else { self.budget.spare(self.free()) }
