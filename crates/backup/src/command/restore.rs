@@ -128,7 +128,7 @@ fn check_output(output: &Path) -> Result<&Path, Exit> {
         return Err(Exit::error(format!("--output {} must name a new file, such as restored.db", output.display())));
     }
     match output.symlink_metadata() {
-        Ok(_) => Err(Exit::error(format!("{} already exists; remove it or choose another --output", output.display()))),
+        Ok(_) => Err(Exit::error(format!("{} already exists; choose another --output", output.display()))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             Ok(output.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))
         }
