@@ -269,10 +269,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
         },
         match total {
             1 => "It has one voting member".to_owned(),
-            _ if is_in_doubt => {
-                let have = if up == 1 { "has" } else { "have" };
-                format!("The members' data may differ, although {up} of {total} voting members {have} the latest log")
-            }
+            _ if is_in_doubt => "Its members' data may differ".to_owned(),
             _ => format!("{up} of {total} voting members {} up to date", if up == 1 { "is" } else { "are" }),
         },
         view.member(view.leader).map_or_else(|| format!("{:x}", view.leader), Listed::label),
@@ -617,14 +614,11 @@ mod tests {
             summary(member(1, 1), [report, member(3, 1)])
         };
         let alarmed = Report { alarms: vec![AlarmType::Corrupt as i32], ..member(1, 1) };
-        for text in
-            [summary(alarmed, [member(2, 1), member(3, 1)]), second(Condition::Corrupt), second(Condition::Disputed)]
-        {
+        let doubts = [Condition::Corrupt, Condition::Disputed, Condition::FencedMigrating].map(second);
+        for text in doubts.into_iter().chain([summary(alarmed, [member(2, 1), member(3, 1)])]) {
             assert!(text.contains("data may differ") && !text.contains("up to date"), "{text}");
         }
-        for text in [Condition::FencedMigrating, Condition::Outdated].map(second) {
-            assert!(text.contains("2 of 3 voting members are up to date"), "{text}");
-        }
+        assert!(second(Condition::Outdated).contains("2 of 3 voting members are up to date"));
         assert!(second(Condition::DiskSlow).contains("3 of 3 voting members are up to date"));
     }
 

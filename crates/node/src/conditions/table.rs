@@ -182,9 +182,10 @@ conditions! {
         ..OUT_OF_SERVICE
     },
     FencedMigrating = "fenced_migrating" => Row {
-        message: "Its data differs from the other members'.",
+        message: "Its data differs from at least one other member's.",
         remedy: "See its log.",
         supervisor: Some("Fenced during the migration from etcd; see the log"),
+        doubts_data: true,
         ..FENCED
     },
     Fenced = "fenced" => Row {
