@@ -114,12 +114,14 @@ impl Archive {
         let contenders = Succession::of(&claims).contenders;
         let Some((&newest, earlier)) = contenders.split_last() else { return 0 };
         let Claim { timeline, head, .. } = claims[newest];
-        // Older releases name no interval, and never take over.
-        let Some((head, interval_ms)) = head.and_then(|head| Some((head, head.interval_ms?))) else { return 0 };
+        // Older releases name no interval, and never take over. Without a head, assume the previous interval.
+        let latest = contenders.iter().rev().find_map(|at| claims[*at].head);
+        let Some(interval_ms) = latest.and_then(|head| head.interval_ms) else { return 0 };
         let Some(silence_ms) = earlier.iter().map(|at| silence_ms(claims[*at].head, interval_ms)).max() else {
             return 0;
         };
-        let age_ms = head.mark.time_ms.max(now_ms.saturating_sub(SKEW_MS_MAX)).saturating_sub(timeline.created_ms);
+        let written_ms = head.map_or(0, |head| head.mark.time_ms);
+        let age_ms = written_ms.max(now_ms.saturating_sub(SKEW_MS_MAX)).saturating_sub(timeline.created_ms);
         silence_ms.saturating_add(interval_ms.saturating_mul(intervals)).saturating_sub(age_ms)
     }
 

@@ -36,12 +36,18 @@ fn a_forced_cluster_takes_over_once_the_owner_has_been_silent() {
 
 #[test]
 fn a_restore_waits_as_long_as_a_takeover_takes() {
-    let next = forced(&World::running(Options::default()));
-    let wait_ms = || Archive::load(&next.store.fork()).unwrap().takeover_ms(next.cluster.now_ms());
-    next.step(5_000);
-    assert_eq!(contenders(&next), [1, 2]);
-    (0..wait_ms() / 5_000).for_each(|_| next.step(5_000));
-    assert_eq!((contenders(&next), wait_ms()), (vec![2], 0));
+    for has_head in [true, false] {
+        let next = forced(&World::running(Options::default()));
+        let wait_ms = |store: MemoryStore| Archive::load(&store).unwrap().takeover_ms(next.cluster.now_ms());
+        next.step(5_000);
+        assert_eq!(contenders(&next), [1, 2]);
+        let seen = next.store.fork();
+        if !has_head {
+            seen.delete(&crate::layout::head(2)).unwrap();
+        }
+        (0..wait_ms(seen) / 5_000).for_each(|_| next.step(5_000));
+        assert_eq!((contenders(&next), wait_ms(next.store.fork())), (vec![2], 0));
+    }
 }
 
 #[test]
