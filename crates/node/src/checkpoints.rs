@@ -305,6 +305,11 @@ impl Checkpoints {
         self.pause_until_ms = now_ms + limits::REWRITE_RETRY_MS;
     }
 
+    /// Allows the retry of a failed checkpoint now, because the cause is gone.
+    pub(crate) fn end_pause(&mut self) {
+        self.pause_until_ms = 0;
+    }
+
     /// Returns the job for a rewrite, if one may start now and `plan` finds segments for it.
     pub(crate) fn begin_rewrite(&mut self, now_ms: u64, plan: impl FnOnce() -> Option<StoreRewrite>) -> Option<Job> {
         if self.rewrite != Rewrite::Idle || now_ms < self.pause_until_ms.max(self.rewrite_from_ms) {

@@ -134,7 +134,13 @@ impl Node {
     }
 
     pub(super) fn disk_measured(&mut self, space: &DiskSpace, effects: &mut Effects) {
-        self.space.account.measured(space, self.now_ms);
+        let account = &mut self.space.account;
+        let was_short = !account.is_measured_above_reserve();
+        account.measured(space, self.now_ms);
+        // Puts wait for the checkpoint. Under a quota, the measurement does not change, and the pause runs its course.
+        if account.owes_checkpoint && was_short && account.is_measured_above_reserve() {
+            self.checkpoints.end_pause();
+        }
         self.update_room();
         let spare_bytes = self.space.account.spare();
         self.set_disk_space(self.space.account.wal_spare(), spare_bytes == 0);

@@ -182,6 +182,11 @@ impl Account {
         Some(self.free.min(self.wal_free)).filter(|free| *free < UNLIMITED)
     }
 
+    /// Returns whether the last measurement of the store's volume exceeded the reserve.
+    pub(crate) fn is_measured_above_reserve(&self) -> bool {
+        self.free > self.budget.reserve()
+    }
+
     /// Returns whether the store's volume would have room for puts if every key were deleted and compacted.
     pub(crate) fn has_room_without_keys(&self) -> bool {
         let empty = Budget { checkpoints: 0, leased: 0, ..self.budget };

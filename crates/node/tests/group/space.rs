@@ -1,8 +1,12 @@
 //! What the disk gets back.
 
+use cetera_node::conditions::{Condition, Conditions};
+use cetera_node::event::Event;
+use cetera_node::job::{JobDone, Work};
+use cetera_node::space::DiskSpace;
 use cetera_storage::vfs::Vfs as _;
 
-use crate::group::harness::Cluster;
+use crate::group::harness::{Cluster, seconds};
 use crate::group::ownership::files;
 
 /// A single member with 20 keys, written over and over, and compacted.
@@ -69,6 +73,30 @@ fn a_nearly_full_disk_gets_no_copies_of_records_that_compaction_is_dropping() {
 }
 
 /// Of a large store the next checkpoint may be further than what rewrites may leave behind until then.
+#[test]
+fn a_checkpoint_that_did_not_fit_is_retried_as_soon_as_space_is_freed() {
+    const PLENTY: u64 = 1 << 40;
+    let measured = |free| {
+        Event::Job(JobDone::Measured(DiskSpace { free: Some(free), wal_free: Some(free), checkpoint: 0, loss: None }))
+    };
+    // A quota can reject a write although the volume reports free space. Early retries would then never end.
+    for (free, has_to_wait) in [(0, false), (PLENTY, true)] {
+        let mut cluster = Cluster::new(1);
+        let only = cluster.elect(None);
+        let is_full =
+            |cluster: &Cluster| Conditions::of(&cluster.published(only), cluster.now_ms).contains(Condition::DiskFull);
+        let failed = JobDone::Failed { what: Work::CheckpointWithoutSpace, error: "no space".to_owned() };
+        cluster.step(only, vec![measured(free), Event::Job(failed)]);
+        cluster.tick(seconds(1));
+        assert!(is_full(&cluster));
+        cluster.step(only, vec![measured(PLENTY)]);
+        cluster.tick(seconds(1));
+        assert_eq!(is_full(&cluster), has_to_wait);
+        cluster.tick(seconds(10));
+        assert!(!is_full(&cluster));
+    }
+}
+
 #[test]
 fn rewrites_do_not_wait_for_a_distant_checkpoint() {
     let (mut cluster, only) = compacted(Cluster::new(1), 1_000);
