@@ -51,12 +51,14 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         let matters = |mark: Mark| mark.index > next.index || (mark.index == next.index && mark.time_ms <= time_ms);
         later.windows(2).find(|pair| matters(pair[1]) && pair[1].time_ms + JITTER_MS < next.time_ms)
     });
+    // The replay ended at a gap, and a fast clock had dated the end of its window after the target.
+    let is_overtaken = next.is_some_and(|next| next.time_ms <= time_ms);
     let last = next.unwrap_or(found);
     // A copy of an archive may have no modification times.
     let stored_ms = catalog.stored_ms.iter().find(|(name, _)| (name.first..=name.last).contains(&last.index));
 
     // A cause that leaves only one revision does not rule out the others.
-    if before_step.is_some() || step.is_some() {
+    if before_step.is_some() || step.is_some() || is_overtaken {
         let mut candidates = vec![found];
         candidates.extend(before_step.into_iter().chain(step.map(|pair| &pair[0])));
         // The clock may have first passed the target in a chunk before the base, which the replay has not read.

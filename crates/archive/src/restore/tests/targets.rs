@@ -110,6 +110,25 @@ fn a_clock_that_steps_back_while_the_cluster_is_idle_needs_a_choice() {
 }
 
 #[test]
+fn a_fast_clock_before_a_gap_does_not_hide_the_writes_after_it() {
+    for takes_base in [true, false] {
+        let (mut fixture, _) = Fixture::with_three_chunks();
+        // A base or the head dates revision 10 a day late. Revision 11 is written at second 21, and has no chunk.
+        fixture.cluster.advance(86_400_000);
+        if takes_base {
+            fixture.base();
+        } else {
+            let mark = fixture.mark();
+            fixture.head(mark);
+        }
+        fixture.cluster.lock().now_ms = START_MS + 20_000;
+        fixture.cluster.put("key", "");
+        fixture.base();
+        fixture.assert_fails(Time(START_MS + 25_000), &["ran backwards", "--to-revision 10)", "--to-revision 11)"]);
+    }
+}
+
+#[test]
 fn the_choice_includes_the_points_before_a_base_from_a_slow_clock() {
     let (mut fixture, _) = Fixture::with_three_chunks();
     // Revisions 11 to 13 are written at those seconds, and share their chunk with a base at second 1.
