@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cetera_archive::Error;
+use cetera_archive::records::Mark;
 use cetera_archive::restore::{Archive, Reader, Restored, Target, restore};
 use cetera_archive::status::Status;
 use cetera_archive::store::{Faults, MemoryStore};
@@ -158,10 +159,13 @@ impl Backup {
             self.try_restore(&healthy, None, target, &candidates)?;
             if let Some(faulty) = faulty.as_ref().filter(|_| !candidates.is_empty()) {
                 let timeline = self.rng.chance(500).then(|| self.rng.pick(&candidates).0);
-                // Only a listing can reveal the objects that no head describes yet.
+                // Only a listing can reveal the objects that no head describes yet. A later base may add only time.
+                let is_reached = |mark: Mark| !matches!(target, Target::Time(time_ms) if time_ms > mark.time_ms);
                 candidates.retain(|(number, found)| {
                     let head = healthy.archive.select(Some(*number)).ok().and_then(|it| it[0].head.as_ref());
-                    head.is_some_and(|head| head.base.is_some() && found.index <= head.mark.index)
+                    head.is_some_and(|head| {
+                        head.base.is_some() && found.index <= head.mark.index && is_reached(head.mark)
+                    })
                 });
                 let tried = self.try_restore(faulty, timeline, target, &candidates);
                 tried.map_err(|what| format!("with incomplete listings, {what}"))?;
