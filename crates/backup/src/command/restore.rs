@@ -42,7 +42,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let unwritable = |error: io::Error| Exit::error(format!("cannot write {}: {error}", output.display()));
     let staging = Scratch::create(dir).map_err(unwritable)?;
     let scratch = session::scratch(invocation, dir)?;
-    let archive = load(&session, target)?;
+    let is_default = target == Target::Latest && session.timeline.is_none();
+    let archive = if is_default { refuse_predecessor(await_takeover(&session)?)? } else { session.load()? };
     let mut restored = restore::restore(&session.reader(&scratch), &archive, session.timeline, target)?;
     restored.raise_term(&archive);
     let replay_time = session.take_replay_time();
@@ -86,11 +87,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 /// Lists the archive. If a takeover is in progress, waits for its outcome, which decides what the latest state is.
-fn load(session: &Session, target: Target) -> Result<Archive, Exit> {
+fn await_takeover(session: &Session) -> Result<Archive, Exit> {
     let archive = session.load()?;
     let takeover_ms = |it: &Archive| it.takeover_ms(jiff::Timestamp::now().as_millisecond().unsigned_abs());
     let wait_ms = takeover_ms(&archive);
-    if wait_ms == 0 || target != Target::Latest || session.timeline.is_some() {
+    if wait_ms == 0 {
         return Ok(archive);
     }
     session.progress.line(&format!(
@@ -105,6 +106,21 @@ fn load(session: &Session, target: Target) -> Result<Archive, Exit> {
         if left <= TAKEOVER_POLL || takeover_ms(&archive) == 0 {
             return Ok(archive);
         }
+    }
+}
+
+/// Fails if the latest restorable state is that of a cluster which a newer one has replaced.
+///
+/// A starting member accepts that state, because the members that restored it first may have begun the newer timeline.
+fn refuse_predecessor(archive: Archive) -> Result<Archive, Exit> {
+    let contenders = archive.contenders();
+    let restorable = contenders.iter().rfind(|it| !it.bases.is_empty());
+    match restorable.zip(contenders.last()).map(|(old, new)| (old.number, new.number)) {
+        Some((old, new)) if old < new && restore::latest(&archive).is_ok() => Err(Exit::error(format!(
+            "timeline {new} is newer, but it has no base yet; if its cluster is running, retry after it has uploaded \
+             one, or use --timeline {old} to restore the previous data"
+        ))),
+        _ => Ok(archive),
     }
 }
 

@@ -96,6 +96,15 @@ fn forcing_a_new_cluster_starts_a_timeline() {
         let snapshot = Snapshot::read(&archive.restore(&["--timeline", timeline]).0);
         assert_eq!((snapshot.revision, snapshot.tables.members.len()), (revision, members));
     }
+
+    // Before its first upload, a timeline has only its record. The previous one must not pass for the latest state.
+    cluster.kill_all();
+    std::fs::remove_dir_all(archive.root().join("00000002")).unwrap();
+    let output = archive.dir.path().join("latest.db");
+    let error = archive.run("restore", &["--output", output.to_str().unwrap()]).unwrap_err();
+    assert!(error.contains("timeline 2 is newer, but it has no base yet") && error.contains("--timeline 1"), "{error}");
+    assert!(!output.exists());
+    assert_eq!(Snapshot::read(&archive.restore(&["--timeline", "1"]).0).revision, before);
 }
 
 #[test]
