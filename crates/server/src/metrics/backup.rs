@@ -50,7 +50,7 @@ pub(super) fn describe(report: &mut Report, history: History) {
     let Some((status, auto_restore)) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
     let restored = RESTORED.lock().unwrap_or_else(PoisonError::into_inner).clone();
     report.restored_from = restored.filter(|(origin, _)| *origin == history.origin).map(|(_, end)| Box::new(end));
-    report.archived_revision = status.head.as_ref().map(|head| head.mark.revision);
+    report.archived_revision = status.head.as_ref().filter(|head| head.restorable).map(|head| head.mark.revision);
     if let Some(Head { mark, epoch, .. }) = status.unproven_head.filter(|head| head.restorable && !head.contested) {
         report.backup = Some(BackupEnd::of(report, epoch.map_or(0, |epoch| epoch.term), mark.index, mark.revision));
     }
@@ -120,4 +120,21 @@ pub(super) fn render(out: &mut String) {
     );
     let help = "The total number of bytes that this member uploaded.";
     metric(out, "counter", "cetera_backup_uploaded_bytes_total", help, status.uploaded_bytes);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_counts_as_archived_only_if_a_base_leads_to_it() {
+        for (restorable, expected) in [(true, Some(7)), (false, None)] {
+            let head = Head { mark: Mark { revision: 7, ..Mark::default() }, restorable, ..Head::default() };
+            set(Status { head: Some(head), ..Status::default() }, None);
+            let mut report = Report::default();
+            describe(&mut report, History::default());
+            assert_eq!(report.archived_revision, expected);
+        }
+        *STATUS.lock().unwrap() = None;
+    }
 }
