@@ -5,10 +5,13 @@ mod transfer;
 use cetera_testbed::etcd::{etcd_cluster, etcd_launch, etcdutl};
 use cetera_testbed::process::{self, Place};
 use cetera_testbed::shell::succeed;
-use cetera_testing::Server;
+use cetera_testing::Options;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::path::Path;
 use std::process::Command;
+
+/// At the default cost, a login on a busy machine can outlast the 2 s dial timeout.
+const BCRYPT_COST: &str = "4";
 
 /// Runs a command and returns its exit code, stdout and stderr.
 fn run(endpoint: &str, args: &[&str]) -> (i32, String, String) {
@@ -45,7 +48,7 @@ fn users_and_roles(at: &str) {
 
 #[test]
 fn users_and_roles_of_this_server() {
-    let server = Server::start().expect("a server");
+    let server = Options::new().flag("bcrypt-cost", BCRYPT_COST).start().expect("a server");
     users_and_roles(server.endpoint());
     assert_eq!(ok(server.endpoint(), &["--user=root:secret", "auth", "disable"]), "Authentication Disabled\n");
 }
@@ -53,7 +56,7 @@ fn users_and_roles_of_this_server() {
 #[tokio::test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 async fn users_roles_and_a_snapshot() {
-    let etcd = etcd_cluster(1, &[]);
+    let etcd = etcd_cluster(1, &[&format!("--bcrypt-cost={BCRYPT_COST}")]);
     let at = etcd[0].address();
     users_and_roles(at);
     let folder = tempfile::tempdir().expect("a folder");
@@ -110,7 +113,7 @@ fn tls_on_both_sides() {
 /// T-28.
 #[test]
 fn du_reports_storage_by_prefix() {
-    let server = Server::start().expect("a server");
+    let server = Options::new().flag("bcrypt-cost", BCRYPT_COST).start().expect("a server");
     let at = server.endpoint();
     for key in ["/a/b/1", "/a/b/2", "/a/b/2", "/a/c", "/d/1"] {
         ok(at, &["put", key, "value"]);
