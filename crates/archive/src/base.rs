@@ -19,6 +19,8 @@ pub struct Label {
     /// The time and the cluster's feature level, both read after the export.
     pub time_ms: u64,
     pub feature_level: u64,
+    /// See [`crate::chunk::Header::jumped_ms`].
+    pub jumped_ms: u64,
     /// The member's flags.
     pub etcd_flags: EtcdFlags,
 }
@@ -32,7 +34,7 @@ pub fn write(
     cipher: Option<&dyn Cipher>,
     (timeline, timeline_id): (u32, Hex),
     state: &StateExport,
-    Label { id, time_ms, feature_level, etcd_flags }: Label,
+    Label { id, time_ms, feature_level, jumped_ms, etcd_flags }: Label,
     progress: &mut dyn FnMut() -> io::Result<()>,
 ) -> Result<Base, Error> {
     let name = BaseName { index: state.applied_index, id };
@@ -48,6 +50,7 @@ pub fn write(
     let manifest = Manifest {
         timeline_id,
         mark: Mark { index: state.applied_index, revision: state.view.revision(), time_ms },
+        jumped_ms: Some(jumped_ms).filter(|ms| *ms > 0),
         term: state.applied_term,
         epoch: Epoch::at(&state.epochs, state.applied_index),
         feature_level,

@@ -41,6 +41,10 @@ pub struct Header {
     pub next_mark: Option<u64>,
     /// When the member wrote the chunk, by the clock that dated the marks. Older releases omit this.
     pub written_ms: Option<u64>,
+    /// How far that clock had jumped forward between the member's start and the last mark, if it had. The jump may be
+    /// an error, which the member corrects later. Older releases omit this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jumped_ms: Option<u64>,
     /// The state after entry `last`, if the member had observed it.
     pub hash: Option<Hash>,
     pub epoch: Option<Epoch>,

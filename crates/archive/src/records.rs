@@ -206,6 +206,9 @@ pub struct Owner {
 pub struct Manifest {
     pub timeline_id: Hex,
     pub mark: Mark,
+    /// See [`crate::chunk::Header::jumped_ms`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jumped_ms: Option<u64>,
     pub term: u64,
     pub epoch: Option<Epoch>,
     pub feature_level: u64,

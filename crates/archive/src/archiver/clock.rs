@@ -9,21 +9,25 @@ pub(super) struct Clock {
     pub(super) now_ms: u64,
     /// The monotonic time, for timers.
     pub(super) elapsed_ms: u64,
+    /// See [`crate::chunk::Header::jumped_ms`].
+    pub(super) jumped_ms: u64,
     /// How far the wall clock may be ahead, and the elapsed time at which that doubt last grew.
     doubt: (u64, u64),
 }
 
 impl Clock {
     pub(super) fn new(now_ms: u64, elapsed_ms: u64) -> Self {
-        Self { now_ms, elapsed_ms, doubt: (0, 0) }
+        Self { now_ms, elapsed_ms, jumped_ms: 0, doubt: (0, 0) }
     }
 
     pub(super) fn set(&mut self, now_ms: u64, elapsed_ms: u64) {
         let expected_ms = self.now_ms + elapsed_ms.saturating_sub(self.elapsed_ms);
         (self.now_ms, self.elapsed_ms) = (now_ms, elapsed_ms.max(self.elapsed_ms));
         if now_ms >= expected_ms + JUMP_MS_MIN {
+            self.jumped_ms = self.jumped_ms.saturating_add(now_ms - expected_ms);
             self.suspect(self.doubt.0.saturating_add(now_ms - expected_ms));
         } else if expected_ms >= now_ms + JUMP_MS_MIN {
+            self.jumped_ms = self.jumped_ms.saturating_sub(expected_ms - now_ms);
             self.doubt.0 = self.doubt.0.saturating_sub(expected_ms - now_ms);
         }
     }

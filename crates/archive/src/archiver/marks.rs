@@ -20,6 +20,7 @@ pub(super) struct Sample {
     pub(super) epoch: Option<Epoch>,
     /// See [`crate::chunk::Header::coarse`].
     pub(super) is_coarse: bool,
+    pub(super) jumped_ms: u64,
     elapsed_ms: u64,
 }
 
@@ -30,6 +31,7 @@ impl Sample {
             hash: published.state_hash.into(),
             epoch: published.epoch.map(Into::into),
             is_coarse: false,
+            jumped_ms: clock.jumped_ms,
             elapsed_ms: clock.elapsed_ms,
         }
     }

@@ -156,6 +156,7 @@ impl Archiver {
             last,
             marks: samples[..passed].iter().map(|sample| sample.mark).collect(),
             written_ms: Some(self.source.now_ms()),
+            jumped_ms: samples[..passed].last().or(samples.first()).map(|it| it.jumped_ms).filter(|ms| *ms > 0),
             coarse: samples[..passed].iter().filter(|it| it.is_coarse).map(|it| it.mark.index).collect(),
             next_mark: samples.get(passed).filter(|it| end.is_none() && !it.is_coarse).map(|it| it.mark.index),
             hash: end.map(|sample| sample.hash),

@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use super::archive::time_text;
+use super::archive::{gaps, time_text};
 use super::select::Plan;
 use crate::catalog::Base;
 use crate::chunk::Chunk;
@@ -19,6 +19,10 @@ pub(super) const JITTER_MS: u64 = 250;
 const PRECISION_MS: u64 = 100;
 /// If the member's clock and the store's differ by this much, one of them is wrong.
 const STORE_SKEW_MS: u64 = 60_000;
+/// Some stores round modification times down by up to this much.
+const STORE_PRECISION_MS: u64 = 2_000;
+/// The objects from this long before a gap are searched for signs of a fast clock.
+const LOOKBACK_MS: u64 = 60_000;
 const CANDIDATES_MAX: usize = 8;
 
 /// What a replay has learned about the marks around its target.
@@ -77,6 +81,15 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         let cause = "the leader's clock ran backwards, or members recorded different times";
         require_one(plan, time_ms, candidates, cause)?;
     }
+    // A gap hides whether a fast clock was corrected, and passed the target again.
+    if let Some(gap) = gaps(catalog).iter().find(|gap| gap.after.index == plan.window.to.index)
+        && gap.until.revision > found.revision
+        && time_ms.saturating_add(lead_ms(store, plan)?) > gap.after.time_ms
+    {
+        let cause = format!("the leader's clock may have been ahead before a gap ({gap})");
+        let candidates = [found, gap.after].into_iter().chain((!gap.is_tail).then_some(gap.until));
+        return Err(ambiguous(plan, time_ms, candidates.collect(), &cause));
+    }
     let doubt =
         |other: Option<Mark>, cause| require_one(plan, time_ms, [found].into_iter().chain(other).collect(), cause);
     if stored_ms.is_some_and(|(_, stored_ms)| *stored_ms > 0 && last.time_ms > stored_ms + STORE_SKEW_MS) {
@@ -96,6 +109,25 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     let Some(next) = seen.coarse_next.filter(|_| is_uncertain) else { return Ok(()) };
     let candidates = vec![found, next, last_possible(store, plan, next, time_ms)?];
     require_one(plan, time_ms, candidates, "the exact times of the revisions between these points were not recorded")
+}
+
+/// Returns how far the clock may have been ahead at the end of the window, judging by its jumps and the store's clock.
+fn lead_ms(store: &dyn Store, plan: &Plan) -> Result<u64, Error> {
+    let (catalog, end) = (plan.catalog, plan.window.to);
+    // The last writer may have just started, and so know of no jump.
+    let is_last = |mark: Mark| {
+        mark.index == end.index || (mark.index < end.index && end.time_ms.saturating_sub(mark.time_ms) < LOOKBACK_MS)
+    };
+    let bases = catalog.bases.iter().map(|base| &base.manifest).filter(|manifest| is_last(manifest.mark));
+    let mut lead_ms = bases.filter_map(|manifest| manifest.jumped_ms).max().unwrap_or(0);
+    for (name, stored_ms) in catalog.stored_ms.iter().filter(|(name, _)| is_last(name.end())) {
+        let chunk = Chunk::find(store, (catalog.number, catalog.timeline.id), *name)?;
+        let header = chunk.map(|chunk| chunk.header).unwrap_or_default();
+        let early_ms = name.time_ms.max(header.written_ms.unwrap_or(0)).saturating_sub(*stored_ms);
+        let early_ms = Some(early_ms).filter(|ms| *stored_ms > 0 && *ms > STORE_PRECISION_MS);
+        lead_ms = lead_ms.max(header.jumped_ms.max(early_ms).unwrap_or(0));
+    }
+    Ok(lead_ms)
 }
 
 /// Returns the last mark from `mark` on whose entries may precede `time_ms`. Only an exact mark rules that out.
@@ -119,17 +151,21 @@ fn last_possible(store: &dyn Store, plan: &Plan, mut mark: Mark, time_ms: u64) -
 }
 
 /// Fails unless all candidates have the same revision.
-fn require_one(plan: &Plan, time_ms: u64, mut candidates: Vec<Mark>, cause: &str) -> Result<(), Error> {
+fn require_one(plan: &Plan, time_ms: u64, candidates: Vec<Mark>, cause: &str) -> Result<(), Error> {
+    match candidates.iter().all(|mark| mark.revision == candidates[0].revision) {
+        true => Ok(()),
+        false => Err(ambiguous(plan, time_ms, candidates, cause)),
+    }
+}
+
+fn ambiguous(plan: &Plan, time_ms: u64, mut candidates: Vec<Mark>, cause: &str) -> Error {
     candidates.sort_by_key(|mark| mark.index);
     candidates.dedup_by_key(|mark| mark.revision);
-    if candidates.len() == 1 {
-        return Ok(());
-    }
     let mut message = format!("{} is ambiguous, because {cause}; choose one:", time_text(time_ms));
     for mark in candidates {
         let _ = write!(message, "\n  {}", plan.archive.point(plan.catalog.number, mark));
     }
-    Err(Error::other(message))
+    Error::other(message)
 }
 
 /// Returns whether `found` reached the store after `time_ms`, and much later than its writer's clock said.

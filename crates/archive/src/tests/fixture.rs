@@ -48,6 +48,7 @@ pub(super) fn manifest(index: u64) -> Manifest {
     Manifest {
         timeline_id: ID,
         mark: mark(index),
+        jumped_ms: None,
         term: 1,
         epoch: None,
         feature_level: 0,

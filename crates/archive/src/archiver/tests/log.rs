@@ -393,3 +393,15 @@ fn writes_around_a_suspension_have_a_coarse_mark() {
         assert_eq!(world.chunks().last().unwrap().header.coarse, [first][..coarse]);
     }
 }
+
+#[test]
+fn chunks_record_a_clock_jump_until_it_is_corrected() {
+    let world = World::running(Options::default());
+    for (step_ms, jumped_ms) in [(0, None), (10_000, Some(10_000)), (0, Some(10_000)), (-10_000, None)] {
+        let now_ms = world.cluster.now_ms().saturating_add_signed(step_ms);
+        world.cluster.lock().now_ms = now_ms;
+        world.write(1);
+        world.settle();
+        assert_eq!(world.chunks().last().unwrap().header.jumped_ms, jumped_ms);
+    }
+}

@@ -139,6 +139,7 @@ impl Fixture {
             coarse: Vec::new(),
             next_mark: self.samples.range(last..).next().map(|(index, _)| *index).filter(|index| *index > last),
             written_ms: Some(self.cluster.now_ms()),
+            jumped_ms: None,
             recipients: self.cipher.as_deref().map(Cipher::recipients).unwrap_or_default(),
         };
         change(&mut header, &mut entries);

@@ -129,6 +129,34 @@ fn a_fast_clock_before_a_gap_does_not_hide_the_writes_after_it() {
 }
 
 #[test]
+fn a_gap_does_not_hide_the_correction_of_a_fast_clock() {
+    for (jumped_ms, stored_second) in [(Some(10_000), 22), (None, 12), (None, 22)] {
+        let (mut fixture, _) = Fixture::with_three_chunks();
+        // Revisions 11 and 12 are written at those seconds, but dated ten seconds later.
+        fixture.cluster.advance(10_000);
+        fixture.puts(2);
+        fixture.store.set_now_ms(START_MS + stored_second * 1_000);
+        fixture.chunk(12, 13, |header, _| header.jumped_ms = jumped_ms);
+        // The member restarts, and forgets the jump.
+        fixture.cluster.elect(1);
+        fixture.flush();
+        // Revision 13 has no chunk.
+        fixture.cluster.put("key", "");
+        fixture.cluster.advance(10_000);
+        fixture.base();
+        let is_recorded = jumped_ms.is_some() || stored_second < 22;
+        for (ms, revision) in [(15_000, 10), (21_500, 11)] {
+            let phrases = ["ahead before a gap", "--to-revision 12)", "--to-revision 13)"];
+            match is_recorded {
+                true => fixture.assert_fails(Time(START_MS + ms), &phrases),
+                false => assert_eq!(fixture.restore(Time(START_MS + ms)).revision, revision),
+            }
+        }
+        assert_eq!(fixture.restore(Time(START_MS + 10_500)).revision, 10);
+    }
+}
+
+#[test]
 fn the_choice_includes_the_points_before_a_base_from_a_slow_clock() {
     let (mut fixture, _) = Fixture::with_three_chunks();
     // Revisions 11 to 13 are written at those seconds, and share their chunk with a base at second 1.
