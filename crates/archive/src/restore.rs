@@ -35,6 +35,7 @@ use self::{
     reader::{is_damage, scratch_error},
     replay::{Halt, Replay},
     select::Plan,
+    timeline::Choice,
 };
 use crate::Error;
 use crate::catalog::{Base, Catalog};
@@ -65,13 +66,13 @@ impl Restored {
     }
 }
 
-/// Returns the point that a restore of the latest state would reach, without reading any data.
+/// Returns the point that [`create_member`] would restore, without reading any data.
 pub fn latest(archive: &Archive) -> Result<BackupEnd, Error> {
     struct Quiet;
     impl Observer for Quiet {
         fn warn(&self, _: String) {}
     }
-    let Plan { catalog, window, .. } = select::plan(archive, None, Target::Latest, &Quiet)?;
+    let Plan { catalog, window, .. } = select::plan(archive, Choice::Repeated, Target::Latest, &Quiet)?;
     Ok(BackupEnd {
         cluster_id: catalog.timeline.cluster_id.0,
         history: catalog.timeline.history.clone(),
@@ -83,8 +84,12 @@ pub fn latest(archive: &Archive) -> Result<BackupEnd, Error> {
 
 /// Restores `target` from `timeline`, or from the only timeline that can be meant.
 pub fn restore(reader: &Reader, archive: &Archive, timeline: Option<u32>, target: Target) -> Result<Restored, Error> {
-    let catalogs = archive.select(timeline).unwrap_or_default();
-    let plan = select::plan(archive, timeline, target, reader.observer)
+    restore_chosen(reader, archive, timeline.map_or(Choice::Default, Choice::Number), target)
+}
+
+fn restore_chosen(reader: &Reader, archive: &Archive, choice: Choice, target: Target) -> Result<Restored, Error> {
+    let catalogs = archive.select(choice.number()).unwrap_or_default();
+    let plan = select::plan(archive, choice, target, reader.observer)
         .map_err(|error| if warn_of_forks(reader, catalogs) { archive::withdraw_points(error) } else { error })?;
     let restored = run(reader, &plan, u64::MAX);
     // The export keeps its files open.
@@ -151,9 +156,13 @@ fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
     if let Some(gap) = gaps(catalog).iter().find(|gap| gap.after.index == state.applied_index) {
         reader.observer.warn(format!("the restored point is the last one before a gap: {gap}"));
     }
-    let bump = archive.highest_revision().saturating_sub(state.view.revision()).max(0).unsigned_abs() + BUMP_MARGIN;
+    let bump = bump_past(archive.highest_revision(), state.view.revision());
     let (timeline, cluster_id) = (catalog.number, catalog.timeline.cluster_id);
     Ok(Restored { state, timeline, cluster_id, time_ms, base: base.manifest.mark, bump, counts })
+}
+
+fn bump_past(highest: i64, revision: i64) -> u64 {
+    highest.saturating_sub(revision).max(0).unsigned_abs() + BUMP_MARGIN
 }
 
 /// Avoids `suspect`, which a leader may have taken from a corrupt state before it was fenced. Tries the previous base

@@ -127,7 +127,14 @@ impl Archive {
 
     /// Returns the highest revision that any timeline is known to have reached.
     pub fn highest_revision(&self) -> i64 {
-        self.catalogs.iter().filter_map(Catalog::reach).map(|mark| mark.revision).max().unwrap_or(0)
+        self.highest_revision_before(u32::MAX)
+    }
+
+    /// Returns the same for the timelines before `number`.
+    pub(super) fn highest_revision_before(&self, number: u32) -> i64 {
+        let earlier = self.catalogs.iter().filter(|catalog| catalog.number < number);
+        let marks = earlier.flat_map(|it| it.marks().chain(it.timeline.start.as_ref().map(|start| start.mark)));
+        marks.map(|mark| mark.revision).max().unwrap_or(0)
     }
 
     /// Describes a restorable point, with the flags that select it.

@@ -8,12 +8,16 @@ use cetera_bolt::file::Database;
 use cetera_bolt::import;
 use cetera_bolt::schema::Tables;
 use cetera_bolt::snapshot::check_sum;
+use cetera_node::history::History;
 use cetera_node::recovery::{self, Start, StartError};
 use cetera_state::member::Member;
+use cetera_storage::revlog::RevLog;
 use cetera_storage::vfs::{File, Vfs};
 
 use super::reader::{BASE_FILE, scratch_error};
-use super::{Archive, BUMP_MARGIN, Reader, Target, restore};
+use super::timeline::{self, Choice};
+use super::{Archive, BUMP_MARGIN, Reader, Target, bump_past, restore_chosen};
+use crate::catalog::Catalog;
 use crate::{Error, snapshot};
 
 /// The point that [`create_member`] restored.
@@ -29,9 +33,11 @@ pub struct Created {
     pub members: Vec<Member>,
 }
 
-/// Calls [`create_member_at`] with the latest state.
+/// Works like [`create_member_at`] with the latest state, for a caller that has seen the archive's owner stop.
+///
+/// If a cluster was restored from that state, but lost before its first base, this restores the same state again.
 pub fn create_member(reader: &Reader, archive: &Archive, dir: &Path, start: &Start) -> Result<Created, Error> {
-    create_member_at(reader, archive, Target::Latest, dir, start)
+    create(reader, archive, Choice::Repeated, Target::Latest, dir, start)
 }
 
 /// Creates a member in the new directory `dir`, with a bumped and compacted revision. The state passes through a
@@ -43,12 +49,37 @@ pub fn create_member_at(
     dir: &Path,
     start: &Start,
 ) -> Result<Created, Error> {
-    let mut restored = restore(reader, archive, None, target)?;
+    create(reader, archive, Choice::Default, target, dir, start)
+}
+
+fn create(
+    reader: &Reader,
+    archive: &Archive,
+    choice: Choice,
+    target: Target,
+    dir: &Path,
+    start: &Start,
+) -> Result<Created, Error> {
+    let mut restored = restore_chosen(reader, archive, choice, target)?;
     restored.raise_term(archive);
     let file = reader.vfs.create(&reader.scratch.join(BASE_FILE)).map_err(scratch_error)?;
     snapshot::write(&restored.state, &mut Appender(file.as_ref(), 0), &mut |_| Ok(())).map_err(scratch_error)?;
     let (revision, members) = (restored.state.view.revision(), restored.state.members.to_vec());
     drop(restored.state);
+    if let Some(lost) = timeline::interrupted(archive).filter(|_| choice == Choice::Repeated) {
+        let bump = bump_past(archive.highest_revision_before(lost.number), revision);
+        let is_repeated = began_with(reader, lost, Arc::clone(&file), bump);
+        // The file stays open.
+        reader.clear_scratch();
+        let (new, old) = (lost.number, restored.timeline);
+        if !is_repeated? {
+            let doubt = format!("it has no base, and may not have begun at the end of timeline {old}");
+            return Err(Error::other(format!("timeline {new} is newer, but {doubt}")));
+        }
+        reader
+            .observer
+            .warn(format!("timeline {new} has no base, so its writes are lost; restoring timeline {old} again"));
+    }
     // The members must agree on the bump for an earlier point, although the archive may grow while they read it.
     let bump = if target == Target::Latest { restored.bump } else { restored.bump.next_multiple_of(BUMP_MARGIN) };
     let origin = import_member(&reader.vfs, file, bump, dir, start);
@@ -72,6 +103,16 @@ pub fn create_member_from(
     let origin = import_member(vfs, file, BUMP_MARGIN, dir, start)?;
     vfs.remove(&copy).map_err(scratch_error)?;
     Ok(origin)
+}
+
+/// Returns whether the cluster of a timeline started from this snapshot and bump.
+fn began_with(reader: &Reader, catalog: &Catalog, snapshot: Arc<dyn File>, bump: u64) -> Result<bool, Error> {
+    let database = Database::open(snapshot).map_err(Error::other)?;
+    let tables = Tables::read(&database).map_err(Error::other)?;
+    let log = RevLog::create(Arc::clone(&reader.vfs), reader.scratch, reader.log).map_err(scratch_error)?;
+    let members = tables.members.clone();
+    let origin = import::read(log, &database, tables, members, bump).map_err(scratch_error)?.origin();
+    Ok(History::parse(&catalog.timeline.history).is_some_and(|history| history.origin == origin))
 }
 
 fn import_member(vfs: &Arc<dyn Vfs>, file: Arc<dyn File>, bump: u64, dir: &Path, start: &Start) -> Result<u64, Error> {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::archive::{Archive, Gap, gaps, time_text};
 use super::reader::{Observer, Reader};
-use super::timeline;
+use super::timeline::{self, Choice};
 use crate::Error;
 use crate::catalog::{Base, Catalog, Window};
 use crate::records::Mark;
@@ -64,11 +64,11 @@ pub(super) struct Plan<'a> {
 
 pub(super) fn plan<'a>(
     archive: &'a Archive,
-    timeline: Option<u32>,
+    choice: Choice,
     target: Target,
     observer: &dyn Observer,
 ) -> Result<Plan<'a>, Error> {
-    let catalog = timeline::choose(archive, timeline, target, observer)?;
+    let catalog = timeline::choose(archive, choice, target, observer)?;
     observer.timeline(catalog.number, &catalog.timeline);
     for problem in &catalog.problems {
         observer.warn(problem.to_string());

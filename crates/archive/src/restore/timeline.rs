@@ -11,15 +11,33 @@ use crate::catalog::{Catalog, Window};
 use crate::records::{Cause, Earlier, Mark};
 use crate::succession::SKEW_MS_MAX;
 
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(super) enum Choice {
+    Number(u32),
+    /// The only timeline that can be meant.
+    Default,
+    /// The same, but passes over restored clusters that were lost before their first base. The caller must confirm
+    /// that they have stopped, and that it repeats their restore; see [`interrupted`].
+    Repeated,
+}
+
+impl Choice {
+    pub(super) fn number(self) -> Option<u32> {
+        if let Self::Number(number) = self { Some(number) } else { None }
+    }
+}
+
 pub(super) fn choose<'a>(
     archive: &'a Archive,
-    timeline: Option<u32>,
+    choice: Choice,
     target: Target,
     observer: &dyn Observer,
 ) -> Result<&'a Catalog, Error> {
+    let timeline = choice.number();
     let mut allowed: Vec<&Catalog> = archive.select(timeline)?.iter().collect();
     if timeline.is_none() && target == Target::Latest {
         allowed = archive.contenders();
+        while choice == Choice::Repeated && allowed.pop_if(|it| is_interrupted(it)).is_some() {}
         if let Some(error) = between_twins(archive, &allowed) {
             return Err(error);
         }
@@ -59,6 +77,15 @@ pub(super) fn choose<'a>(
     Ok(chosen)
 }
 
+/// Returns the newest timeline that [`Choice::Repeated`] passes over.
+pub(super) fn interrupted(archive: &Archive) -> Option<&Catalog> {
+    archive.contenders().pop().filter(|it| is_interrupted(it))
+}
+
+fn is_interrupted(catalog: &Catalog) -> bool {
+    catalog.timeline.cause == Cause::Restore && catalog.bases.is_empty() && !has_lost_its_bases(catalog)
+}
+
 /// Asks for a timeline if the newest contender that can be restored has a twin.
 fn between_twins(archive: &Archive, contenders: &[&Catalog]) -> Option<Error> {
     let newest = *contenders.iter().rfind(|it| contains(it, Target::Latest))?;
@@ -88,8 +115,12 @@ fn doubt(chosen: &Catalog, other: &Catalog, target: Target) -> Option<String> {
     let (old, new) = (older.number, newer.number);
     if target == Target::Latest {
         if other.number == new {
-            let is_lost = has_lost_its_bases(newer);
-            return is_lost.then(|| format!("timeline {new} is newer, but its bases are missing or corrupt"));
+            return Some(match has_lost_its_bases(newer) {
+                true => format!("timeline {new} is newer, but its bases are missing or corrupt"),
+                false => {
+                    format!("timeline {new} is newer, but it has no base yet (if its cluster is running, retry later)")
+                }
+            });
         } else if !contains(older, target) && !has_lost_its_bases(older) {
             return None;
         } else if newer.timeline.cause == Cause::Bootstrap {

@@ -43,7 +43,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let staging = Scratch::create(dir).map_err(unwritable)?;
     let scratch = session::scratch(invocation, dir)?;
     let is_default = target == Target::Latest && session.timeline.is_none();
-    let archive = if is_default { refuse_predecessor(await_takeover(&session)?)? } else { session.load()? };
+    let archive = if is_default { await_takeover(&session)? } else { session.load()? };
     let mut restored = restore::restore(&session.reader(&scratch), &archive, session.timeline, target)?;
     restored.raise_term(&archive);
     let replay_time = session.take_replay_time();
@@ -106,21 +106,6 @@ fn await_takeover(session: &Session) -> Result<Archive, Exit> {
         if left <= TAKEOVER_POLL || takeover_ms(&archive) == 0 {
             return Ok(archive);
         }
-    }
-}
-
-/// Fails if the latest restorable state is that of a cluster which a newer one has replaced.
-///
-/// A starting member accepts that state, because the members that restored it first may have begun the newer timeline.
-fn refuse_predecessor(archive: Archive) -> Result<Archive, Exit> {
-    let contenders = archive.contenders();
-    let restorable = contenders.iter().rfind(|it| !it.bases.is_empty());
-    match restorable.zip(contenders.last()).map(|(old, new)| (old.number, new.number)) {
-        Some((old, new)) if old < new && restore::latest(&archive).is_ok() => Err(Exit::error(format!(
-            "timeline {new} is newer, but it has no base yet; if its cluster is running, retry after it has uploaded \
-             one, or use --timeline {old} to restore the previous data"
-        ))),
-        _ => Ok(archive),
     }
 }
 

@@ -173,9 +173,13 @@ impl Observer for Warnings {
     }
 }
 
-/// Adds advice to the error of an automatic restore, unless it has its own.
 fn explain(error: Error) -> String {
-    let message = error.explain(Flags { key_file: "--backup-key-file", temp_dir: None });
+    advise(&error, "--backup-key-file")
+}
+
+/// Adds advice to the error of a member that restores itself, unless it has its own. `key_file` names the key's flag.
+pub(super) fn advise(error: &Error, key_file: &'static str) -> String {
+    let message = error.explain(Flags { key_file, temp_dir: None });
     if matches!(error, Error::Store(_)) || error.has_advice() {
         return message;
     }

@@ -10,8 +10,10 @@ use cetera_log as log;
 use cetera_node::recovery::Start;
 use cetera_storage::vfs::Vfs;
 
-use super::restore::{Warnings, refuse_substitute};
+use super::restore::{Warnings, advise, refuse_substitute};
 use super::target::Target;
+
+const KEY_FLAG: &str = "--restore-key-file";
 
 /// The source of a new cluster's data. Only [`Seed::restore`] reads it, so it may be deleted afterward.
 pub(crate) enum Seed {
@@ -63,7 +65,8 @@ impl Seed {
                 };
                 let archive = Archive::load(store.as_ref()).map_err(explain)?;
                 refuse_substitute(store.as_ref())?;
-                let created = restore::create_member_at(&reader, &archive, *point, dir, start).map_err(explain)?;
+                let created = restore::create_member_at(&reader, &archive, *point, dir, start)
+                    .map_err(|error| advise(&error, KEY_FLAG))?;
                 log::info!(
                     "restored the backup; waiting for the other members to restore the same point",
                     "timeline" = u64::from(created.timeline),
@@ -86,5 +89,5 @@ impl Seed {
 
 /// Adapts the advice in an error to the server's flags.
 fn explain(error: cetera_archive::Error) -> String {
-    error.explain(cetera_archive::Flags { key_file: "--restore-key-file", temp_dir: None })
+    error.explain(cetera_archive::Flags { key_file: KEY_FLAG, temp_dir: None })
 }

@@ -297,7 +297,8 @@ fn a_target_in_a_gap_names_both_sides() {
 fn the_newest_timeline_is_the_default_and_the_bump_passes_all() {
     let (first, _) = Fixture::with_three_chunks();
     let mut second = Fixture::timeline(first.store.clone(), 2, Cause::Restore, 100_000);
-    assert_eq!(first.restore(Latest).revision, 10);
+    first.assert_fails(Latest, &["timeline 2 is newer, but it has no base yet", "--timeline 1"]);
+    assert_eq!(first.restore(Revision(10)).revision, 10);
     first.assert_warned("timeline 2 is newer, but it has no base yet");
 
     let base = second.base();

@@ -54,6 +54,47 @@ fn the_backup_is_restored_only_when_every_member_opts_in() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_cluster_that_is_lost_before_its_first_base_is_restored_only_from_its_own_origin() {
+    let site = Site::with_backup(1);
+    let (member, dir) = (&site.hosts[0], site.hosts.dir.path());
+    let earlier = dir.join("earlier.db");
+    member.ok(&["snapshot", "save", &earlier.to_string_lossy()]);
+    site.put_and_restore(0, "archived");
+    // Leaves the archive as if the cluster had written only the record of its timeline.
+    let lose = |timeline: u32| {
+        await_page(member.await_ready(), "/metrics", &format!("cetera_backup_timeline {timeline}"));
+        await_page(member, "/metrics", "cetera_backup_restorable 1");
+        member.wipe();
+        std::fs::remove_dir_all(dir.join(format!("backup/{timeline:08}"))).expect("the timeline has objects");
+    };
+    member.wipe();
+    let mut before = 0;
+    for timeline in 2..=3 {
+        site.start(0, &["--backup-auto-restore"]);
+        site.assert_value(0, "latest", "archived");
+        assert!(revision(&site) >= before + 1_000_000_000);
+        before = revision(&site);
+        lose(timeline);
+    }
+
+    // An operator went back to an earlier state, so the end of the first timeline is not wanted.
+    let identity = ["--name=m0", "--initial-advertise-peer-urls", &member.peer_url(), &listing([member])];
+    run(Cetera.restore(&earlier).args(identity).arg("--data-dir").arg(member.data_dir())).expect("restored");
+    site.start(0, &[]);
+    lose(4);
+    site.start(0, &["--backup-auto-restore"]);
+    member.await_log("timeline 4 is newer, but it has no base, and may not have begun at the end of timeline 1");
+    await_page(member, "/readyz", "cannot restore the backup");
+
+    member.wipe();
+    let seed = format!("--restore-url=file://{}/backup", dir.display());
+    site.start(0, &[&seed, &format!("--backup-url=file://{}/other", dir.display())]);
+    member.await_log("timeline 4 is newer, but it has no base yet");
+    member.await_log("restore manually with `cetera backup restore`");
+}
+
+#[test]
 fn an_unreadable_backup_prevents_a_bootstrap() {
     let site = Site::new(1);
     let path = site.hosts.dir.path().join("backup");
