@@ -150,7 +150,7 @@ fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
     let (mut state, time_ms) = found.ok_or_else(|| Error::other(format!("the log ends before {target}")))?;
     if let Target::Time(target_ms) = target {
         let found = Mark { index: state.applied_index, revision: state.view.revision(), time_ms };
-        time::check(reader.store, plan, target_ms, &replay.seen(found))?;
+        time::check(reader, plan, target_ms, &replay.seen(found))?;
     }
     state.view = state.view.releasing_pages();
     if let Some(gap) = gaps(catalog).iter().find(|gap| gap.after.index == state.applied_index) {

@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 
 use super::archive::{gaps, time_text};
+use super::reader::Reader;
 use super::select::Plan;
 use crate::catalog::Base;
 use crate::chunk::Chunk;
@@ -41,8 +42,8 @@ pub(super) struct Seen {
 }
 
 /// Fails with a list of the candidates if `time_ms` could also mean another point than the one that was found.
-pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -> Result<(), Error> {
-    let (catalog, found) = (plan.catalog, seen.found);
+pub(super) fn check(reader: &Reader, plan: &Plan, time_ms: u64, seen: &Seen) -> Result<(), Error> {
+    let (store, catalog, found) = (reader.store, plan.catalog, seen.found);
     let mut marks: Vec<_> = seen.later.iter().copied().chain(catalog.marks()).collect();
     marks.sort_by_key(|mark| mark.index);
     let (earlier, later) = marks.split_at(marks.partition_point(|mark| mark.index <= found.index));
@@ -81,15 +82,7 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         let cause = "the leader's clock ran backwards, or members recorded different times";
         require_one(plan, time_ms, candidates, cause)?;
     }
-    // A gap hides whether a fast clock was corrected, and passed the target again.
-    if let Some(gap) = gaps(catalog).iter().find(|gap| gap.after.index == plan.window.to.index)
-        && gap.until.revision > found.revision
-        && time_ms.saturating_add(lead_ms(store, plan)?) > gap.after.time_ms
-    {
-        let cause = format!("the leader's clock may have been ahead before a gap ({gap})");
-        let candidates = [found, gap.after].into_iter().chain((!gap.is_tail).then_some(gap.until));
-        return Err(ambiguous(plan, time_ms, candidates.collect(), &cause));
-    }
+    check_gap(reader, plan, time_ms, found)?;
     let doubt =
         |other: Option<Mark>, cause| require_one(plan, time_ms, [found].into_iter().chain(other).collect(), cause);
     if stored_ms.is_some_and(|(_, stored_ms)| *stored_ms > 0 && last.time_ms > stored_ms + STORE_SKEW_MS) {
@@ -109,6 +102,26 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     let Some(next) = seen.coarse_next.filter(|_| is_uncertain) else { return Ok(()) };
     let candidates = vec![found, next, last_possible(store, plan, next, time_ms)?];
     require_one(plan, time_ms, candidates, "the exact times of the revisions between these points were not recorded")
+}
+
+/// Checks a time shortly before a gap, which hides whether a fast clock was corrected and passed that time again.
+fn check_gap(reader: &Reader, plan: &Plan, time_ms: u64, found: Mark) -> Result<(), Error> {
+    let mut gaps = gaps(plan.catalog).into_iter().filter(|gap| gap.until.revision > found.revision);
+    let Some(gap) = gaps.find(|gap| gap.after.index == plan.window.to.index) else { return Ok(()) };
+    let distance_ms = gap.after.time_ms.saturating_sub(time_ms);
+    if distance_ms < lead_ms(reader.store, plan)? {
+        let cause = format!("the leader's clock may have been ahead before a gap ({gap})");
+        let candidates = [found, gap.after].into_iter().chain((!gap.is_tail).then_some(gap.until));
+        return Err(ambiguous(plan, time_ms, candidates.collect(), &cause));
+    }
+    // A clock that was wrong from the member's start leaves no trace if the store shares it.
+    if distance_ms < LOOKBACK_MS {
+        let (seconds, risk) = (distance_ms as f64 / 1_000.0, "the restored state may lack earlier writes");
+        reader
+            .observer
+            .warn(format!("a gap follows this time; if the leader's clock was {seconds} s or more ahead, {risk}"));
+    }
+    Ok(())
 }
 
 /// Returns how far the clock may have been ahead at the end of the window, judging by its jumps and the store's clock.

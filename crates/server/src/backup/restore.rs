@@ -183,7 +183,7 @@ pub(super) fn advise(error: &Error, key_file: &'static str) -> String {
     if matches!(error, Error::Store(_)) || error.has_advice() {
         return message;
     }
-    format!("{message}; to choose another point, restore manually with `cetera backup restore`")
+    format!("{message}; to choose a point, restore manually with `cetera backup restore`")
 }
 
 #[cfg(test)]

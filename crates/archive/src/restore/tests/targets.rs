@@ -149,7 +149,10 @@ fn a_gap_does_not_hide_the_correction_of_a_fast_clock() {
             let phrases = ["ahead before a gap", "--to-revision 12)", "--to-revision 13)"];
             match is_recorded {
                 true => fixture.assert_fails(Time(START_MS + ms), &phrases),
-                false => assert_eq!(fixture.restore(Time(START_MS + ms)).revision, revision),
+                false => {
+                    assert_eq!(fixture.restore(Time(START_MS + ms)).revision, revision);
+                    fixture.assert_warned("a gap follows this time");
+                }
             }
         }
         assert_eq!(fixture.restore(Time(START_MS + 10_500)).revision, 10);
