@@ -94,6 +94,10 @@ impl Node {
                 && self.contacts.is_recent(member, limits::REPORT_STALE_MS, now_ms)
         };
         self.dirty |= self.disks.review(self.config.member_id, is_running);
+        self.review_stall();
+    }
+
+    pub(super) fn review_stall(&mut self) {
         let is_stalled = self.is_disk_stalled();
         self.dirty |= std::mem::replace(&mut self.disks.is_stalled, is_stalled) != is_stalled;
     }

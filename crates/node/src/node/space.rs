@@ -177,9 +177,13 @@ impl Node {
         let is_behind =
             is_blocked || self.space.declined.is_some() || room.snapshot_lacks_bytes > 0 && !self.health.is_fenced();
         self.space.own = Room { index, is_behind, quota_bytes: self.config.quota_bytes, ..room };
-        self.disks.is_full = room.put_bytes == 0 || is_behind;
+        let was_full = std::mem::replace(&mut self.disks.is_full, room.put_bytes == 0 || is_behind);
         self.checkpoints.set_interval_max(account.checkpoint_interval());
         self.state.store_mut().log_mut().set_allowance(account.allowance(retired_bytes));
+        // A stall that outlasted the lack of space would be reported as a disk that hangs.
+        if was_full && !self.disks.is_full {
+            self.review_stall();
+        }
     }
 
     /// Acts on the other members' reports. Called on every tick.

@@ -107,6 +107,22 @@ fn the_leader_clears_the_alarm_of_a_member_that_is_behind_for_lack_of_space() {
     assert!(alarmed(&cluster, leader).is_empty());
 }
 
+#[test]
+fn a_disk_that_regains_space_is_never_reported_as_stalled() {
+    let mut cluster = Cluster::new(3);
+    let follower = (cluster.elect(None) + 1) % 3;
+    let measure = |cluster: &mut Cluster, free| {
+        let space = DiskSpace { free: Some(free), wal_free: Some(free), checkpoint: 0, loss: None };
+        cluster.step(follower, vec![Event::Job(JobDone::Measured(space))]);
+    };
+    let conditions = |cluster: &Cluster| Conditions::of(&cluster.published(follower), cluster.now_ms);
+    measure(&mut cluster, 0);
+    cluster.tick(5);
+    assert!(conditions(&cluster).contains(Condition::DiskFullAlone));
+    measure(&mut cluster, 1 << 40);
+    assert_eq!(conditions(&cluster), Conditions::default());
+}
+
 /// A member that is to wait for a command is not overruled by its leader.
 #[test]
 fn an_alarm_stays_if_its_member_disables_automatic_clearing() {
