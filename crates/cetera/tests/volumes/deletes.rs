@@ -11,7 +11,7 @@ use cetera_testbed::wait::{eventually, retry, until};
 use cetera_testbed::{Client, Cluster};
 
 use super::{
-    FULL, await_finding, await_writes, compact, count, deletion, fill, follow, put_keys, start, txn, when_it_fits,
+    FULL, UNIT, await_finding, await_writes, compact, count, deletion, fill, follow, put_keys, start, txn, when_it_fits,
 };
 use crate::ctl::{Ctl as _, ctl};
 use crate::programs::CETERA;
@@ -140,7 +140,12 @@ fn the_advice_is_to_free_space_when_another_program_has_left_none_for_a_delete()
         let (member, client) = (&cluster[0], cluster[0].client());
         (0..20).for_each(|batch| put_keys(&client, "many/", batch, BATCH, 0).unwrap());
         put_keys(&client, "few/", 0, BATCH, 0).unwrap();
-        volumes[0].fill();
+        // A measurement that is taken while the volume fills is already below the reserve, but has room for a delete.
+        until("the member to find no free space", || {
+            volumes[0].fill();
+            let status: serde_json::Value = serde_json::from_str(&member.http_get("/cetera/status").unwrap()).unwrap();
+            status["members"][0]["free_bytes"].as_u64().is_some_and(|bytes| bytes < UNIT)
+        });
         await_finding(member, "disk_full");
 
         client.call::<()>("KV/DeleteRange", &deletion("few/")).unwrap();
