@@ -26,6 +26,7 @@ mod ownership;
 mod proof;
 mod resume;
 mod review;
+mod rewinds;
 mod scrub;
 mod shared;
 mod stream;
@@ -186,7 +187,7 @@ impl Archiver {
         }
         let archived = shared.archived;
         let is_flowing = shared.tenure.is_some() && !shared.is_failing(Task::Log);
-        let waiting = shared.marks.first_after(archived).filter(|_| is_flowing);
+        let waiting = shared.marks.first_after(archived).filter(|_| is_flowing).map(|mark| mark.index);
         drop(shared);
         let wal = self.source.wal();
         waiting.is_some_and(|index| index <= wal.range().1)
@@ -213,6 +214,7 @@ impl Archiver {
         let (published, overdue_ms) = (self.source.published(), self.source.overdue_ms());
         let shared = &mut *self.shared();
         shared.marks.record(&published, overdue_ms, shared.clock);
+        shared.rewinds.sample(published.applied_index, shared.clock.now_ms);
         published
     }
 

@@ -7,7 +7,7 @@ use cetera_state::{EtcdFlags, StateExport};
 
 use crate::catalog::Base;
 use crate::layout::{self, BaseName};
-use crate::records::{self, Epoch, File, Hex, Manifest, Mark};
+use crate::records::{self, Epoch, File, Hex, Manifest, Mark, REWINDS_MAX, Rewind};
 use crate::store::{StoreError, Upload};
 use crate::{Cipher, Error, Store, codec, snapshot};
 
@@ -21,6 +21,8 @@ pub struct Label {
     pub feature_level: u64,
     /// See [`crate::chunk::Header::jumped_ms`].
     pub jumped_ms: u64,
+    /// See [`Manifest::rewinds`].
+    pub rewinds: [Option<Rewind>; REWINDS_MAX],
     /// The member's flags.
     pub etcd_flags: EtcdFlags,
 }
@@ -34,7 +36,7 @@ pub fn write(
     cipher: Option<&dyn Cipher>,
     (timeline, timeline_id): (u32, Hex),
     state: &StateExport,
-    Label { id, time_ms, feature_level, jumped_ms, etcd_flags }: Label,
+    Label { id, time_ms, feature_level, jumped_ms, rewinds, etcd_flags }: Label,
     progress: &mut dyn FnMut() -> io::Result<()>,
 ) -> Result<Base, Error> {
     let name = BaseName { index: state.applied_index, id };
@@ -51,6 +53,7 @@ pub fn write(
         timeline_id,
         mark: Mark { index: state.applied_index, revision: state.view.revision(), time_ms },
         jumped_ms: Some(jumped_ms).filter(|ms| *ms > 0),
+        rewinds: rewinds.into_iter().flatten().collect(),
         term: state.applied_term,
         epoch: Epoch::at(&state.epochs, state.applied_index),
         feature_level,

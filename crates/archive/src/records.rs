@@ -92,6 +92,17 @@ pub struct Mark {
     pub time_ms: u64,
 }
 
+/// States that time ran backwards: a member's clock showed `time_ms` at log index `index`, although it or the archive's
+/// head had shown a later time before.
+#[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Rewind {
+    pub index: u64,
+    pub time_ms: u64,
+}
+
+/// The number of [`Rewind`]s that a member keeps apart. It merges the oldest ones.
+pub const REWINDS_MAX: usize = 16;
+
 /// The state hash at a log index. Two hashes are comparable only if `finished_compaction` is equal.
 #[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Hash {
@@ -209,6 +220,9 @@ pub struct Manifest {
     /// See [`crate::chunk::Header::jumped_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jumped_ms: Option<u64>,
+    /// The member's rewinds, which a gap before the base would hide. Older releases omit this.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rewinds: Vec<Rewind>,
     pub term: u64,
     pub epoch: Option<Epoch>,
     pub feature_level: u64,

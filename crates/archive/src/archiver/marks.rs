@@ -138,8 +138,8 @@ impl Marks {
         samples
     }
 
-    pub(super) fn first_after(&self, index: u64) -> Option<u64> {
-        self.samples.iter().map(|sample| sample.mark.index).find(|sampled| *sampled > index)
+    pub(super) fn first_after(&self, index: u64) -> Option<Mark> {
+        self.samples.iter().map(|sample| sample.mark).find(|mark| mark.index > index)
     }
 
     /// Returns the number of applied entries that are not known to be restorable, and the age of the oldest.

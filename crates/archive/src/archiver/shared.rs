@@ -8,6 +8,7 @@ use cetera_rng::Rng;
 use super::clock::Clock;
 use super::head::HeadFile;
 use super::marks::Marks;
+use super::rewinds::Rewinds;
 use super::{Notice, leads};
 use crate::Error;
 use crate::records::{Head, Hex, Timeline};
@@ -64,6 +65,7 @@ impl Tenure {
 
 pub(super) struct Shared {
     pub(super) clock: Clock,
+    pub(super) rewinds: Rewinds,
     pub(super) rng: Rng,
     pub(super) marks: Marks,
     /// The number and ID of this history's timeline.
@@ -102,6 +104,7 @@ impl Shared {
     pub(super) fn new(seed: u64, clock: Clock) -> Self {
         Self {
             clock,
+            rewinds: Rewinds::default(),
             rng: Rng::new(seed ^ clock.now_ms.rotate_left(20)),
             marks: Marks::default(),
             timeline: None,
@@ -131,6 +134,8 @@ impl Shared {
             self.marks.clear_head();
         }
         if let Some(head) = &head {
+            let next_ms = self.marks.first_after(head.mark.index).map_or(self.clock.now_ms, |next| next.time_ms);
+            self.rewinds.compare(head.mark, next_ms);
             self.marks.set_head(head.mark.index, head.restorable, self.clock);
         }
         self.archived = head.as_ref().map_or(0, |head| head.mark.index);

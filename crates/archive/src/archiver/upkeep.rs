@@ -171,8 +171,8 @@ impl Archiver {
         let state = self.source.export_logged().ok_or_else(|| io::Error::other("the member is fenced or stopping"))?;
         let cetera_node::Published { feature_level, etcd_flags, .. } = *self.source.published();
         let mut shared = self.shared();
-        let (time_ms, jumped_ms) = (shared.clock.now_ms, shared.clock.jumped_ms);
-        let label = Label { id: shared.rng.next_u64(), time_ms, feature_level, jumped_ms, etcd_flags };
+        let (time_ms, jumped_ms, rewinds) = (shared.clock.now_ms, shared.clock.jumped_ms, shared.rewinds.all());
+        let label = Label { id: shared.rng.next_u64(), time_ms, feature_level, jumped_ms, rewinds, etcd_flags };
         let wait_until = shared.clock.elapsed_ms + CONFIRMATION_WAIT_MS;
         Ok(Candidate { state, label, run: tenure.run, repairs, wait_until })
     }

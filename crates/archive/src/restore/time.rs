@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use super::archive::{gaps, time_text};
+use super::archive::{Gap, gaps, time_text};
 use super::reader::Reader;
 use super::select::Plan;
 use crate::catalog::Base;
@@ -15,7 +15,7 @@ use crate::records::Mark;
 use crate::{Error, Store};
 
 /// Members sample their marks independently, so marks can be out of order by this much without any wrong clock.
-pub(super) const JITTER_MS: u64 = 250;
+pub(crate) const JITTER_MS: u64 = 250;
 /// A coarse mark matters if the target is more than this after an exact mark before it.
 const PRECISION_MS: u64 = 100;
 /// If the member's clock and the store's differ by this much, one of them is wrong.
@@ -104,17 +104,26 @@ pub(super) fn check(reader: &Reader, plan: &Plan, time_ms: u64, seen: &Seen) -> 
     require_one(plan, time_ms, candidates, "the exact times of the revisions between these points were not recorded")
 }
 
-/// Checks a time shortly before a gap, which hides whether a fast clock was corrected and passed that time again.
+/// Checks a time before a gap, which hides whether a fast clock was corrected and passed that time again.
 fn check_gap(reader: &Reader, plan: &Plan, time_ms: u64, found: Mark) -> Result<(), Error> {
-    let mut gaps = gaps(plan.catalog).into_iter().filter(|gap| gap.until.revision > found.revision);
-    let Some(gap) = gaps.find(|gap| gap.after.index == plan.window.to.index) else { return Ok(()) };
-    let distance_ms = gap.after.time_ms.saturating_sub(time_ms);
-    if distance_ms < lead_ms(reader.store, plan)? {
+    let refuse = |gap: &Gap| {
         let cause = format!("the leader's clock may have been ahead before a gap ({gap})");
         let candidates = [found, gap.after].into_iter().chain((!gap.is_tail).then_some(gap.until));
-        return Err(ambiguous(plan, time_ms, candidates.collect(), &cause));
+        Err(ambiguous(plan, time_ms, candidates.collect(), &cause))
+    };
+    let mut gaps = gaps(plan.catalog);
+    gaps.retain(|gap| gap.after.index >= plan.window.to.index && gap.until.revision > found.revision);
+    let rewinds = plan.catalog.bases.iter().flat_map(|base| &base.manifest.rewinds);
+    let rewound_at = rewinds.filter(|it| it.time_ms <= time_ms).map(|it| it.index).max();
+    if let Some(gap) = gaps.iter().rfind(|gap| Some(gap.after.index) <= rewound_at) {
+        return refuse(gap);
     }
-    // A clock that was wrong from the member's start leaves no trace if the store shares it.
+    let Some(gap) = gaps.first().filter(|gap| gap.after.index == plan.window.to.index) else { return Ok(()) };
+    let distance_ms = gap.after.time_ms.saturating_sub(time_ms);
+    if distance_ms < lead_ms(reader.store, plan)? {
+        return refuse(gap);
+    }
+    // The members that saw a correction may all have restarted before the next base.
     if distance_ms < LOOKBACK_MS {
         let (seconds, risk) = (distance_ms as f64 / 1_000.0, "the restored state may lack earlier writes");
         reader

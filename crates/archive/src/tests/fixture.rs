@@ -49,6 +49,7 @@ pub(super) fn manifest(index: u64) -> Manifest {
         timeline_id: ID,
         mark: mark(index),
         jumped_ms: None,
+        rewinds: Vec::new(),
         term: 1,
         epoch: None,
         feature_level: 0,

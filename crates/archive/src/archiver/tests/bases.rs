@@ -177,3 +177,27 @@ fn clock_steps_stall_nothing() {
     world.step(60_000);
     world.assert_caught_up(0);
 }
+
+#[test]
+fn the_base_after_a_gap_records_that_time_ran_backwards() {
+    for (step_ms, restarts) in [(0, false), (0, true), (90_000, false), (90_000, true)] {
+        let mut world = World::running(Options::default());
+        let head = world.archiver(1).status().head.unwrap().mark;
+        world.cluster.lock().now_ms -= step_ms;
+        let corrected_ms = world.cluster.now_ms();
+        if restarts {
+            let World { members, hooked, .. } = Arc::get_mut(&mut world).unwrap();
+            for (member, archiver) in members {
+                *archiver = Archiver::new(member.clone(), hooked.clone(), None, Options::default());
+            }
+        }
+        world.write(2);
+        world.cluster.drop_log();
+        world.settle();
+        world.settle();
+        world.assert_caught_up(1);
+        let rewinds = world.catalog().bases.pop().unwrap().manifest.rewinds;
+        assert!(rewinds.iter().all(|it| it.index >= head.index), "{rewinds:?}");
+        assert_eq!(rewinds.iter().map(|it| it.time_ms).min(), (step_ms > 0).then_some(corrected_ms));
+    }
+}

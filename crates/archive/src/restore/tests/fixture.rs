@@ -94,7 +94,11 @@ impl Fixture {
 
     /// Uploads a base and returns the path of its snapshot.
     pub(super) fn base(&mut self) -> String {
-        let label = Label { time_ms: self.mark().time_ms, etcd_flags: EtcdFlags::DEFAULT, ..Label::default() };
+        self.base_with(Label::default())
+    }
+
+    pub(super) fn base_with(&mut self, label: Label) -> String {
+        let label = Label { time_ms: self.mark().time_ms, etcd_flags: EtcdFlags::DEFAULT, ..label };
         let (timeline, state) = ((self.number, Hex(self.number.into())), self.cluster.export());
         let base = base::write(&*self.store, self.cipher.as_deref(), timeline, &state, label, &mut || Ok(())).unwrap();
         base.name.path(self.number, &base.manifest.snapshot.name)

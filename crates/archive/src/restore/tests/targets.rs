@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::fixture::Fixture;
-use crate::records::{self, Cause, Head, Mark};
+use crate::base::Label;
+use crate::records::{self, Cause, Head, Mark, Rewind};
 use crate::restore::Target::{Latest, Revision, Time};
 use crate::restore::{Archive, BUMP_MARGIN};
 use crate::store::{Faults, MemoryStore};
@@ -156,6 +157,26 @@ fn a_gap_does_not_hide_the_correction_of_a_fast_clock() {
             }
         }
         assert_eq!(fixture.restore(Time(START_MS + 10_500)).revision, 10);
+    }
+}
+
+#[test]
+fn a_later_base_reveals_a_correction_in_a_gap() {
+    // The window ends with entry 11, which is revision 10. Bases at entries 12 and 14 each follow a gap.
+    for (index, last_choice) in [(10, None), (11, Some(11)), (13, Some(13))] {
+        let (mut fixture, _) = Fixture::with_three_chunks();
+        fixture.cluster.put("key", "");
+        fixture.base();
+        (0..2).for_each(|_| _ = fixture.cluster.put("key", ""));
+        let mut label = Label::default();
+        label.rewinds[0] = Some(Rewind { index, time_ms: START_MS + 6_000 });
+        fixture.base_with(label);
+        let target = Time(START_MS + 7_500);
+        match last_choice.map(|revision| format!("--to-revision {revision})")) {
+            Some(choice) => fixture.assert_fails(target, &["ahead before a gap", "--to-revision 7)", &choice]),
+            None => assert_eq!(fixture.restore(target).revision, 7),
+        }
+        assert_eq!(fixture.restore(Time(START_MS + 5_500)).revision, 5);
     }
 }
 
