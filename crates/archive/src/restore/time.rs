@@ -123,7 +123,7 @@ fn check_gap(reader: &Reader, plan: &Plan, time_ms: u64, found: Mark) -> Result<
     if distance_ms < lead_ms(reader.store, plan)? {
         return refuse(gap);
     }
-    // The members that saw a correction may all have restarted before the next base.
+    // The writer of the next base may have missed a correction, or restarted after it.
     if distance_ms < LOOKBACK_MS {
         let (seconds, risk) = (distance_ms as f64 / 1_000.0, "the restored state may lack earlier writes");
         reader
