@@ -18,6 +18,8 @@ use crate::{Error, Store};
 pub const FORMAT: u32 = 1;
 /// No valid record is nearly this large.
 pub(crate) const RECORD_BYTES_MAX: u64 = 1 << 20;
+/// Members sample their marks independently, so marks can be out of order by this much without any wrong clock.
+pub(crate) const JITTER_MS: u64 = 250;
 
 #[derive(Copy, Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(into = "String", try_from = "String")]

@@ -22,7 +22,6 @@ use std::ops::ControlFlow;
 use cetera_node::auto::BackupEnd;
 use cetera_state::{State, StateExport};
 
-pub(crate) use self::time::JITTER_MS;
 pub use self::{
     archive::{Archive, Gap, gaps, time_text},
     fork::find_fork,

@@ -1,7 +1,6 @@
 //! Remembers where time ran backwards, so that a base can report it if the chunks that show it are lost.
 
-use crate::records::{Mark, REWINDS_MAX, Rewind};
-use crate::restore::JITTER_MS;
+use crate::records::{JITTER_MS, Mark, REWINDS_MAX, Rewind};
 
 #[derive(Clone, Default)]
 pub(super) struct Rewinds {

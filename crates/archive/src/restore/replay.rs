@@ -13,12 +13,12 @@ use cetera_storage::revlog::REWRITE_MAX_INPUT_BYTES;
 use super::fork::Witnesses;
 use super::overlap::{Overlaps, fingerprint};
 use super::reader::{Counts, Phase, Reader, is_damage, scratch_error};
-use super::time::{JITTER_MS, Seen};
+use super::time::Seen;
 use crate::Error;
 use crate::catalog::Catalog;
 use crate::chunk::{Chunk, Header};
 use crate::layout::{self, ChunkName};
-use crate::records::{Hash, Manifest, Mark};
+use crate::records::{Hash, JITTER_MS, Manifest, Mark};
 
 /// Entries between progress reports within a chunk.
 const PROGRESS_ENTRIES: u64 = 4096;

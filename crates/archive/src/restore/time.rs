@@ -11,11 +11,9 @@ use super::select::Plan;
 use crate::catalog::Base;
 use crate::chunk::Chunk;
 use crate::layout::ChunkName;
-use crate::records::Mark;
+use crate::records::{JITTER_MS, Mark};
 use crate::{Error, Store};
 
-/// Members sample their marks independently, so marks can be out of order by this much without any wrong clock.
-pub(crate) const JITTER_MS: u64 = 250;
 /// A coarse mark matters if the target is more than this after an exact mark before it.
 const PRECISION_MS: u64 = 100;
 /// If the member's clock and the store's differ by this much, one of them is wrong.
