@@ -56,6 +56,7 @@ pub struct Session {
     names: Names,
     /// An upper bound on each lease's deadline, by ID.
     deadlines: BTreeMap<i64, Instant>,
+    has_restarted: bool,
     /// Sent with the next call.
     metadata: Metadata,
     /// The highest header revision so far.
@@ -76,6 +77,7 @@ impl Session {
             waiting: BTreeMap::new(),
             names: Names::new(),
             deadlines: BTreeMap::new(),
+            has_restarted: false,
             metadata: Metadata::new(),
             revision: 0,
             identity: None,
@@ -158,6 +160,7 @@ impl Session {
         self.waiting.clear();
         self.target.restart().await?;
         self.transport = self.target.transport();
+        self.has_restarted = true;
         Ok("restarted\n".to_owned())
     }
 

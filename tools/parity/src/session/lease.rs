@@ -87,9 +87,11 @@ impl Session {
         let path = "/etcdserverpb.Lease/LeaseTimeToLive";
         let result = self.call::<pb::LeaseTimeToLiveResponse>(path, body).await?;
         let lease = result.as_ref().map(|r| self.lease_name(r.id)).unwrap_or_default();
+        // A restart adds an election timeout to each lease, so the result would depend on how soon it is read.
+        let extension = i64::from(self.has_restarted);
         self.show(result, |r| {
             let header = render::header(r.header.as_ref(), Place::Top);
-            let left = remaining(r.ttl, r.granted_ttl);
+            let left = remaining(r.ttl, r.granted_ttl, extension);
             let mut text = format!("ttl {header} id={lease} ttl={left} granted={}", r.granted_ttl);
             if !r.keys.is_empty() {
                 // The order is unspecified.
@@ -147,11 +149,11 @@ impl Session {
     }
 }
 
-/// Masks a remaining TTL: `just-under` is at most 5 seconds below the granted TTL.
-fn remaining(ttl: i64, granted: i64) -> String {
+/// Masks a remaining TTL: `just-under` is below the granted TTL plus `extension`, and at most 5 seconds below that TTL.
+fn remaining(ttl: i64, granted: i64, extension: i64) -> String {
     const SLACK_SECONDS: i64 = 5;
     match ttl {
-        _ if granted == 0 || ttl >= granted || ttl < 0 => ttl.to_string(),
+        _ if granted == 0 || ttl >= granted + extension || ttl < 0 => ttl.to_string(),
         _ if ttl >= granted - SLACK_SECONDS => "just-under".to_owned(),
         _ => "well-under".to_owned(),
     }
