@@ -48,6 +48,8 @@ const VERSION: u64 = 1;
 const CHUNK_BYTES: usize = 1 << 20;
 /// Maximum number of revisions in one part, so that a long history cannot produce an unbounded chunk.
 const PART_REVISIONS: usize = 1 << 14;
+/// Space for one revision and the header of its part, with room for large numbers.
+pub(crate) const REVISION_BYTES: u64 = 40;
 /// A compaction pass is in progress, and its target is recorded.
 const FLAG_PASS: u64 = 1;
 /// The pass has records left to visit.
@@ -99,6 +101,11 @@ pub struct StoreCheckpoint {
 }
 
 impl Store {
+    /// Returns the most that the changes since this store was created or restored can add to a checkpoint.
+    pub fn checkpoint_growth(&self) -> u64 {
+        self.checkpoint_growth
+    }
+
     /// Flushes the log and returns a job that syncs it. Run the job before taking a checkpoint. Otherwise the
     /// checkpoint holds its index snapshot during a long sync, and the writer must copy every node that it changes
     /// meanwhile.

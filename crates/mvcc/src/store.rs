@@ -59,6 +59,8 @@ pub struct Store {
     pub(crate) changes: Changes,
     /// See [`Store::set_steps_block`].
     steps_block: bool,
+    /// See [`Store::checkpoint_growth`].
+    pub(crate) checkpoint_growth: u64,
 }
 
 impl Store {
@@ -93,6 +95,7 @@ impl Store {
             arena: BytesMut::with_capacity(ARENA_BYTES),
             changes: Changes::default(),
             steps_block: false,
+            checkpoint_growth: 0,
         }
     }
 
@@ -103,6 +106,7 @@ impl Store {
             sum: self.sum,
             hashes: self.hashes.clone(),
             lineage: self.lineage.clone(),
+            checkpoint_growth: self.checkpoint_growth,
             ..Store::assemble(self.log.stand_in()?, self.index.clone(), self.current)
         })
     }

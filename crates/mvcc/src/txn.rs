@@ -16,6 +16,7 @@ use cetera_storage::{
 
 use crate::{
     changes::Kind,
+    checkpoint::REVISION_BYTES,
     encode::KeyValueRef,
     error::MvccError,
     event::{EventRec, encode_delete, encode_put, key_range},
@@ -146,6 +147,8 @@ impl WriteTxn<'_> {
             changes.push(arena, start, key, revision, if live.is_some() { Kind::Update } else { Kind::Create });
             KeyRevision { modified: revision, created: kv.create_revision, version: kv.version, location }
         });
+        // A checkpoint lists a leased key again under its lease.
+        self.store.checkpoint_growth += REVISION_BYTES + key.len() as u64 * if lease == 0 { 1 } else { 2 };
         self.written += 1;
         replaced
     }
@@ -181,6 +184,7 @@ impl WriteTxn<'_> {
                 KeyRevision::tombstone(revision, location)
             }),
         }
+        self.store.checkpoint_growth += count * REVISION_BYTES;
         self.written = next.sub;
         count
     }

@@ -25,6 +25,8 @@ use crate::space::Budget;
 
 /// Estimated checkpoint bytes per key. Used only for scheduling.
 const INDEX_BYTES_PER_KEY: u64 = 32;
+/// Checkpoint bytes per lease, without its keys.
+const LEASE_BYTES: u64 = 40;
 /// Write-ahead log bytes between checkpoints, per byte of checkpoint. A checkpoint takes roughly as long as applying
 /// its own size in small writes, so this trades its share of the CPU against the length of the replay at startup.
 const LOG_BYTES_PER_INDEX_BYTE: u64 = 4;
@@ -60,6 +62,9 @@ pub(crate) struct Checkpoints {
     unlogged: Option<(u64, Job)>,
     /// Size of the last checkpoint. With a long history, it far exceeds the estimate from the key count.
     last_bytes: u64,
+    /// [`Store::checkpoint_growth`] as of the last durable checkpoint, and as of the last one that was captured.
+    durable_growth: u64,
+    captured_growth: u64,
     /// Index of the last durable checkpoint written or installed since startup.
     index: u64,
     /// Directory number of the state's revision log.
@@ -106,6 +111,8 @@ impl Checkpoints {
             phase: CheckpointPhase::Idle,
             unlogged: None,
             last_bytes: 0,
+            durable_growth: 0,
+            captured_growth: 0,
             index: 0,
             log,
             rewrite: Rewrite::Idle,
@@ -217,6 +224,12 @@ impl Checkpoints {
         (view.totals(b"\0", b"\0").keys * INDEX_BYTES_PER_KEY).max(self.last_bytes)
     }
 
+    /// Returns the most by which the next checkpoint can exceed the last durable one.
+    pub(crate) fn growth(&self, state: &State) -> u64 {
+        let leases = state.leases().len() as u64 * LEASE_BYTES;
+        state.store().checkpoint_growth().saturating_sub(self.durable_growth) + leases
+    }
+
     /// Applies the limits to a threshold.
     fn due_bytes(&self, bytes: u64) -> u64 {
         self.staggered(bytes.clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX))
@@ -254,6 +267,7 @@ impl Checkpoints {
 
     fn write(&mut self, state: &mut State, snapshot_id: Option<u64>) -> Result<(), LogError> {
         let captured = Box::new(state.checkpoint()?);
+        self.captured_growth = state.store().checkpoint_growth();
         let (index, term) = (captured.applied_index(), captured.applied_term());
         let snapshot = snapshot_id.map(|id| NewSnapshot {
             id,
@@ -292,7 +306,7 @@ impl Checkpoints {
         let counts = self.phase != CheckpointPhase::Stale;
         self.phase = CheckpointPhase::Idle;
         if counts {
-            (self.index, self.last_bytes) = (index, bytes);
+            (self.index, self.last_bytes, self.durable_growth) = (index, bytes, self.captured_growth);
             self.reclaim_ms = now_ms + bytes / RECLAIM_BYTES_PER_SECOND * 1_000;
         }
         counts
@@ -341,7 +355,7 @@ impl Checkpoints {
         let ends = self.unlogged.take().is_some() || self.phase == CheckpointPhase::Synced;
         self.phase = if ends || !self.is_in_progress() { CheckpointPhase::Idle } else { CheckpointPhase::Stale };
         self.rewrite = if self.rewrite == Rewrite::Idle { Rewrite::Idle } else { Rewrite::Stale };
-        (self.index, self.log, self.log_bytes, self.bulk_bytes) = (index, log, 0, 0);
+        (self.index, self.log, self.log_bytes, self.bulk_bytes, self.durable_growth) = (index, log, 0, 0, 0);
         ends
     }
 }

@@ -137,6 +137,7 @@ impl Node {
         let account = &mut self.space.account;
         let was_short = !account.is_measured_above_reserve();
         account.measured(space, self.now_ms);
+        account.budget.checkpoint_growth = self.checkpoints.growth(&self.state);
         // Puts wait for the checkpoint. Under a quota, the measurement does not change, and the pause runs its course.
         if account.owes_checkpoint && was_short && account.is_measured_above_reserve() {
             self.checkpoints.end_pause();

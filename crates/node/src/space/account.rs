@@ -164,8 +164,12 @@ impl Account {
     /// Returns the store's free space once its records are written. A failed write overrides the measurement, which
     /// does not show every quota.
     fn free(&self) -> u64 {
-        let pending = self.usage.appended.saturating_sub(self.written);
-        if self.usage.lacks_space { 0 } else { self.free.saturating_sub(pending) }
+        if self.usage.lacks_space { 0 } else { self.free.saturating_sub(self.unmeasured()) }
+    }
+
+    /// Returns the bytes of the records that were not written at the last measurement.
+    fn unmeasured(&self) -> u64 {
+        self.usage.appended.saturating_sub(self.written)
     }
 
     /// Returns the part of that space that the current copy or checkpoint does not need. Until it ends, the write-ahead
@@ -250,6 +254,7 @@ impl Account {
     pub(crate) fn room(&self) -> Room {
         let (budget, usage, free) = (self.budget, self.usage, self.free());
         let grace = |count: u64, from| budget.grace().saturating_sub(count.saturating_sub(from));
+        let snapshot_needs = self.snapshot_need.0.load(Ordering::Relaxed);
         Room {
             put_bytes: self.put_room(),
             delete_bytes: budget
@@ -257,7 +262,7 @@ impl Account {
                 .min(budget.for_entries(free))
                 .max(grace(usage.tombstones, self.grace_from.1)),
             entry_bytes: budget.for_entries(self.unpromised()).max(grace(usage.appended, self.grace_from.0)),
-            snapshot_lacks_bytes: budget.snapshot_shortfall(self.snapshot_need.0.load(Ordering::Relaxed), self.free),
+            snapshot_lacks_bytes: budget.snapshot_shortfall(snapshot_needs, self.free, self.unmeasured()),
             ..Room::default()
         }
     }
@@ -349,9 +354,23 @@ mod tests {
     }
 
     #[test]
-    fn the_space_requested_for_a_snapshot_also_covers_the_ballast_and_the_log() {
-        let budget = Budget::new(64 << 20, 16 << 20);
-        assert_eq!([0, 100].map(|free| budget.snapshot_shortfall(100 << 20, free << 20) >> 20), [120, 0]);
+    fn the_space_requested_for_a_snapshot_also_covers_the_work_that_waits_for_space() {
+        let (need, mut usage) = (SnapshotNeed::default(), Usage::default());
+        let mut account = Account::new(Budget::new(64 << 20, 16 << 20), need.clone(), usage);
+        need.set(100 << 20);
+        let lacks_mib = |account: &mut Account, free: u64, checkpoint: u64| {
+            let space = DiskSpace { free: Some(free << 20), wal_free: None, checkpoint: checkpoint << 20, loss: None };
+            account.measured(&space, 0);
+            account.room().snapshot_lacks_bytes >> 20
+        };
+        assert_eq!(lacks_mib(&mut account, 0, 0), 120, "the ballast and a segment of the log");
+        assert_eq!(lacks_mib(&mut account, 0, 10), 130, "a checkpoint with its copy");
+        account.budget.checkpoint_growth = 7 << 20;
+        assert_eq!(lacks_mib(&mut account, 0, 10), 144, "both of which may be larger than the last");
+        (usage.appended, usage.unwritten) = (3 << 20, 3 << 20);
+        account.update(usage, 0, 0);
+        assert_eq!(lacks_mib(&mut account, 0, 10), 147, "records that are only in memory");
+        assert_eq!(lacks_mib(&mut account, 100, 10), 0);
     }
 
     #[test]

@@ -12,6 +12,8 @@ pub struct Budget {
     pub base: u64,
     /// The size of the last checkpoint with its copy.
     pub checkpoints: u64,
+    /// The most by which the next checkpoint can be larger than the last.
+    pub(crate) checkpoint_growth: u64,
     /// The size of the tombstones of all leased keys.
     pub leased: u64,
 }
@@ -62,10 +64,12 @@ impl Budget {
         bytes.saturating_add(self.grace())
     }
 
-    /// Returns the space to ask the operator for, if a snapshot `needs` more than is `free`. The ballast and the next
-    /// segment of the log take their part of it first.
-    pub(super) fn snapshot_shortfall(&self, needs: u64, free: u64) -> u64 {
-        if needs > free { (needs - free).saturating_add(self.ballast() + self.wal_segment) } else { 0 }
+    /// Returns the space to ask the operator for, if a snapshot `needs` more than is `free`. Work that is waiting for
+    /// space takes its part first: the ballast, the next segment of the log, the `unwritten` records, and a checkpoint
+    /// with its copy.
+    pub(super) fn snapshot_shortfall(&self, needs: u64, free: u64, unwritten: u64) -> u64 {
+        let waiting = self.ballast() + self.wal_segment + unwritten + self.checkpoints + 2 * self.checkpoint_growth;
+        if needs > free { (needs - free).saturating_add(waiting) } else { 0 }
     }
 
     /// Returns the free space that a new member with this much data needs in its data directory, and the part of it

@@ -46,6 +46,30 @@ fn the_whole_state_is_restored() {
     }
 }
 
+#[test]
+fn a_checkpoint_grows_by_no_more_than_the_store_predicts() {
+    // Each key differs from the others in its first bytes, so that the checkpoint shares almost none of it.
+    let key = |number: u32| format!("{:010}{}", number.reverse_bits(), "k".repeat(200));
+    let changes: [&dyn Fn(&mut Machine); 4] = [
+        &|m| (0..500).for_each(|number| _ = m.put(&key(number), "v")),
+        &|m| (500..1000).for_each(|number| _ = m.put_leased(&key(number), "v", 1)),
+        &|m| (0..500).for_each(|_| _ = m.put("k", &"v".repeat(4000))),
+        &|m| _ = m.delete("0", ":", false),
+    ];
+    let sizes = |m: &mut Machine| {
+        (m.checkpoint().iter().map(|(_, chunk)| chunk.len() as u64).sum::<u64>(), m.state.store().checkpoint_growth())
+    };
+    let mut m = Machine::new();
+    m.grant(1, 60).unwrap();
+    for change in changes {
+        let (bytes, predicted) = sizes(&mut m);
+        change(&mut m);
+        let after = sizes(&mut m);
+        let (grown, predicted) = (after.0.saturating_sub(bytes), after.1 - predicted);
+        assert!(grown <= predicted && predicted < 250_000, "grew by {grown} bytes, and {predicted} were predicted");
+    }
+}
+
 /// The snapshot a checkpoint holds does not move while it is written.
 #[test]
 fn later_entries_are_excluded() {
