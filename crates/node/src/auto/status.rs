@@ -182,7 +182,11 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     let voters = members.iter().filter(|member| !member.is_learner);
     // The leader stays in contact with a voter whose disk hangs.
     let acknowledges = |voter: &&Listed| voter.is_active && !conditions_of(voter).any(|row| row.is_silent);
-    let is_up = |voter: &&Listed| voter.is_current && !conditions_of(voter).any(|row| row.withholds_keys);
+    let is_up = |voter: &&Listed| {
+        let conditions = conditions_of(voter);
+        let is_behind = conditions.contains(Condition::SnapshotSpace) || conditions.contains(Condition::DiskBehind);
+        voter.is_current && !is_behind && !conditions.any(|row| row.withholds_keys)
+    };
     let (up, total) = (voters.clone().filter(is_up).count(), voters.clone().count());
     let with_space = voters.clone().filter(|voter| !conditions_of(voter).any(|row| row.lacks_space)).count();
     if voters.filter(acknowledges).count() <= total / 2 {
@@ -456,7 +460,7 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     let is_left_behind = |it: &Report| {
         let has = |condition| it.conditions().contains(condition);
         it.is_migrating && has(Condition::Stale) && (has(Condition::DiskBehind) || has(Condition::SnapshotSpace))
-            || is_led_by_etcd && has(Condition::FencedMigrating)
+            || is_led_by_etcd && (has(Condition::Stale) || has(Condition::FencedMigrating))
     };
     // Such a member hears from no leader.
     let has_no_log = |it: &Report| {
@@ -618,19 +622,22 @@ mod tests {
         for text in doubts.into_iter().chain([summary(alarmed, [member(2, 1), member(3, 1)])]) {
             assert!(text.contains("data may differ") && !text.contains("up to date"), "{text}");
         }
-        assert!(second(Condition::Outdated).contains("2 of 3 voting members are up to date"));
+        for condition in [Condition::Outdated, Condition::SnapshotSpace, Condition::DiskBehind] {
+            assert!(second(condition).contains("2 of 3 voting members are up to date"), "{condition:?}");
+        }
         assert!(second(Condition::DiskSlow).contains("3 of 3 voting members are up to date"));
     }
 
     #[test]
-    fn a_full_member_among_etcd_members_does_not_claim_an_outage() {
+    fn a_member_that_is_behind_etcd_members_does_not_claim_an_outage() {
         let mut own = Report { is_migrating: true, ..member(1, 0) };
-        own.add(Finding::own(Condition::Stale));
-        own.add(Finding::own(Condition::DiskBehind));
         let mut survey = Survey::default();
         (2..=3).for_each(|id| survey.insert(format!("http://m{id}:1"), Err(Silence::Unsupported)));
-        let status = Status::of(&own, &survey);
-        assert!(!status.is_healthy && status.summary.starts_with("The cluster has a leader"), "{status:?}");
+        for condition in [Condition::Stale, Condition::DiskBehind] {
+            own.add(Finding::own(condition));
+            let status = Status::of(&own, &survey);
+            assert!(!status.is_healthy && status.summary.starts_with("The cluster has a leader"), "{status:?}");
+        }
     }
 
     #[test]
