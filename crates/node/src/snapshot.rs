@@ -76,6 +76,12 @@ pub enum SnapshotError {
     Corrupt(String),
 }
 
+impl SnapshotError {
+    fn is_disk_full(&self) -> bool {
+        matches!(self, Self::Io { error, .. } if cetera_storage::vfs::is_disk_full(error))
+    }
+}
+
 fn io_error(path: &Path) -> impl FnOnce(io::Error) -> SnapshotError + '_ {
     move |error| SnapshotError::Io { path: path.to_owned(), error }
 }

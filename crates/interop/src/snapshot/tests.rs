@@ -26,10 +26,16 @@ const JOINER: u64 = 0xb;
 const INDEX: u64 = 500;
 
 fn leader_state() -> State {
+    state_with(|main| (format!("key{main}").into(), vec![1; 30_000]))
+}
+
+/// Returns a state with a leased key and a value for each of several revisions.
+fn state_with(pair: impl Fn(i64) -> (Vec<u8>, Vec<u8>)) -> State {
     let log = RevLog::create(Arc::new(MemoryVfs::new()), Path::new("/log"), RevLogOptions::default()).unwrap();
     let mut import = StateImport::new(log, [leasepb::Lease { id: 7, ttl: 600, remaining_ttl: 300 }]).unwrap();
     for main in 2..12 {
-        let (key, value) = (format!("key{main}").into(), vec![1; 30_000].into());
+        let (key, value) = pair(main);
+        let (key, value) = (key.into(), value.into());
         let pair = mvccpb::KeyValue { key, value, create_revision: main, mod_revision: main, version: 1, lease: 7 };
         let payload = &pair.encode_to_vec();
         import.record(&Record { revision: Revision::new(main, 0), tombstone: false, payload }).unwrap();
@@ -44,7 +50,10 @@ fn leader_state() -> State {
 
 /// Returns the request body for the state of [`leader_state`], with metadata that `edit` may change.
 fn body(edit: impl FnOnce(&mut SnapshotMetadata)) -> BytesMut {
-    let mut state = leader_state();
+    body_of(leader_state(), edit)
+}
+
+fn body_of(mut state: State, edit: impl FnOnce(&mut SnapshotMetadata)) -> BytesMut {
     let mut metadata = SnapshotMetadata { index: INDEX, term: 3, conf_state: Some(state.conf_state()) };
     edit(&mut metadata);
     let snapshot = Some(Snapshot { metadata: Some(metadata), ..Snapshot::default() });
@@ -160,6 +169,21 @@ fn a_database_that_would_fill_the_disk_is_refused_at_its_first_page() {
     disk.set_capacity(total * 3 / 2);
     let error = joiner.snapshots.begin_import().unwrap().unwrap().write(&database[..4096], total).unwrap_err();
     assert!(error.to_string().contains(&format!("requires {} more bytes", 2 * total + 512)), "{error}");
+}
+
+#[test]
+fn a_database_that_overflows_during_conversion_then_waits_for_enough_space() {
+    let body = body_of(state_with(|main| (vec![main as u8; 500_000], Vec::new())), |_| {});
+    let (disk, total) = (MemoryVfs::new(), body.len() as u64);
+    let mut joiner = open(&disk);
+    let mut receive_with = |free| {
+        disk.set_capacity(disk.used_bytes() + free);
+        receive(&mut joiner, body.clone()).map(drop).map_err(|error| error.to_string())
+    };
+    let is_refused = |error: String| error.contains("more bytes");
+    assert!(!is_refused(receive_with(total * 9 / 4).unwrap_err()), "the first attempt fails at the checkpoint");
+    assert!(is_refused(receive_with(total * 9 / 4).unwrap_err()));
+    receive_with(3 * total + 512).unwrap();
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Receives snapshot chunks and writes them to files.
 
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
 use cetera_proto::ceterapb::{
@@ -34,6 +35,8 @@ pub struct SnapshotReceiver {
     done: Option<(u64, Weak<()>)>,
     /// The last import, until it is dropped or installed.
     import: Weak<()>,
+    /// Whether the conversion of an import has run out of space.
+    has_overflowed: Arc<AtomicBool>,
 }
 
 struct Sink {
@@ -59,7 +62,15 @@ impl SnapshotReceiver {
         let place = Place { vfs, member, checkpoints, options, limits, budget, need: SnapshotNeed::default() };
         let mut found = Kept::default();
         found.transfers.extend(interrupted.iter().map(|log| Leftovers::new(&place, *log)));
-        Self { place, next_log, in_progress: None, found, done: None, import: Weak::new() }
+        Self {
+            place,
+            next_log,
+            in_progress: None,
+            found,
+            done: None,
+            import: Weak::new(),
+            has_overflowed: Arc::default(),
+        }
     }
 
     pub(crate) fn need(&self) -> SnapshotNeed {
@@ -77,7 +88,7 @@ impl SnapshotReceiver {
         drop(self.interrupt());
         let log = self.next_log;
         self.next_log += 1;
-        let import = SnapshotImport::begin(&self.place, log)?;
+        let import = SnapshotImport::begin(&self.place, log, self.has_overflowed.clone())?;
         self.import = Arc::downgrade(&import.leftovers().alive);
         Ok(Some(import))
     }
@@ -162,11 +173,7 @@ impl SnapshotReceiver {
         if let Err(error) = &written {
             let rest: u64 = sink.header.files.iter().skip(sink.at.file as usize).map(|file| file.bytes).sum();
             self.in_progress = None;
-            // The free space does not show every quota.
-            if matches!(error, SnapshotError::Io { error, .. } if cetera_storage::vfs::is_disk_full(error)) {
-                let free = self.place.vfs.free_bytes(&self.place.member).unwrap_or(0);
-                self.place.need.set(free.saturating_add(self.place.budget.for_snapshot(rest)));
-            }
+            self.place.note_failure(error, rest);
         }
         written
     }
@@ -252,7 +259,8 @@ impl Sink {
         mut kept: Kept,
     ) -> Result<Self, SnapshotError> {
         let kept_bytes = kept.select(place.vfs.as_ref(), &header.files);
-        place.check_space(header.files.iter().fold(0, |sum, file| file.bytes.saturating_add(sum)), kept_bytes)?;
+        let bytes = header.files.iter().fold(0, |sum, file| file.bytes.saturating_add(sum));
+        place.check_space(bytes..=bytes, kept_bytes)?;
         let leftovers = Leftovers::create(place, log)?;
         Ok(Self { header, message, at: SnapshotPosition::default(), file: None, leftovers, kept })
     }

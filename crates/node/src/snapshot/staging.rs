@@ -1,6 +1,7 @@
 //! Locates the files of a snapshot that is not installed yet, and removes them if it is abandoned.
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -26,16 +27,25 @@ pub(crate) struct Place {
 
 impl Place {
     /// Checks that a snapshot of `bytes` fits, of which `present` are on disk, and tells the node if it does not.
-    pub(super) fn check_space(&self, bytes: u64, present: u64) -> Result<(), SnapshotError> {
+    /// If its size is uncertain, it is attempted with room for the least, but the operator is asked for the most.
+    pub(super) fn check_space(&self, bytes: RangeInclusive<u64>, present: u64) -> Result<(), SnapshotError> {
         let free = self.vfs.free_bytes(&self.member).map_err(io_error(&self.member))?;
-        let all = self.budget.for_snapshot(bytes);
-        let needed = all.saturating_sub(present);
-        self.need.set(if free < needed { all } else { 0 });
+        let needed = self.budget.for_snapshot(*bytes.start()).saturating_sub(present);
+        self.need.set(if free < needed { self.budget.for_snapshot(*bytes.end()) } else { 0 });
         if free < needed {
             let text = format!("the snapshot requires {needed} more bytes, but only {free} are free");
             return Err(io_error(&self.member)(io::Error::new(io::ErrorKind::StorageFull, text)));
         }
         Ok(())
+    }
+
+    /// Tells the node if a write failed for lack of space with `rest` bytes to go. The free space does not show every
+    /// quota.
+    pub(super) fn note_failure(&self, error: &SnapshotError, rest: u64) {
+        if error.is_disk_full() {
+            let free = self.vfs.free_bytes(&self.member).unwrap_or(0);
+            self.need.set(free.saturating_add(self.budget.for_snapshot(rest)));
+        }
     }
 }
 
