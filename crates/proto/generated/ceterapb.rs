@@ -605,6 +605,9 @@ pub struct Room {
     /// The member's --quota-backend-bytes, unless that is disabled.
     #[prost(uint64, optional, tag = "7")]
     pub quota_bytes: ::core::option::Option<u64>,
+    /// The size of the snapshot that this member would send, while another lacks the space for one. Otherwise, 0.
+    #[prost(uint64, tag = "8")]
+    pub snapshot_bytes: u64,
 }
 /// The request IDs of forwarded writes that the leader has not appended, for lack of space.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -97,9 +97,19 @@ fn the_status_says_how_much_space_a_snapshot_lacks() {
         let (volumes, cluster) = start_with_a_snapshot_that_does_not_fit();
         let text = await_finding(&cluster[0], "snapshot_space");
         assert!(text.contains("m3") && (text.contains(" MB") || text.contains(" MiB")), "{text}");
-        volumes[2].resize_to_leave(900 * UNIT);
+        let lacks = || -> u64 {
+            let text = await_finding(&cluster[0], "snapshot_space");
+            text.split_once(" more bytes").and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok()).unwrap()
+        };
+        let (first, client, value) = (lacks(), cluster[0].client(), noise(1, UNIT));
+        (0..100).for_each(|number| when_it_fits(|| put(&client, &format!("new/{number}"), &value)));
+        let bytes = eventually("a figure that includes the new keys", || match lacks() {
+            bytes if bytes >= first + 95 * UNIT => Ok(bytes),
+            bytes => Err((first, bytes)),
+        });
+        volumes[2].resize_to_leave(volumes[2].free_bytes() + bytes);
         await_writes(&cluster[2]);
-        assert_eq!(count(&cluster[2].client(), "hot"), 1);
+        assert_eq!(["hot", "new/"].map(|prefix| count(&cluster[2].client(), prefix)), [1, 100]);
     });
 }
 

@@ -177,7 +177,8 @@ impl Node {
         let room = account.room();
         let is_behind =
             is_blocked || self.space.declined.is_some() || room.snapshot_lacks_bytes > 0 && !self.health.is_fenced();
-        self.space.own = Room { index, is_behind, quota_bytes: self.config.quota_bytes, ..room };
+        let (quota_bytes, snapshot_bytes) = (self.config.quota_bytes, self.space.own.snapshot_bytes);
+        self.space.own = Room { index, is_behind, quota_bytes, snapshot_bytes, ..room };
         let was_full = std::mem::replace(&mut self.disks.is_full, room.put_bytes == 0 || is_behind);
         self.checkpoints.set_interval_max(account.checkpoint_interval());
         self.state.store_mut().log_mut().set_allowance(account.allowance(retired_bytes));
@@ -206,6 +207,7 @@ impl Node {
             // A snapshot that is kept for reuse would hold on to the segments that reclamation has removed.
             self.outgoing.drop_if_larger(bytes() + budget.wal_segment);
         }
+        self.space.own.snapshot_bytes = 0;
         for (&member, room) in self.space.others.iter().filter(|(_, room)| room.snapshot_lacks_bytes > 0) {
             // The store may have shrunk since the member refused it. Otherwise, the refused snapshot is kept, because
             // the member asks for the space that it needs.
@@ -213,7 +215,12 @@ impl Node {
             if bytes() > room.entry_bytes {
                 self.outgoing.postpone(member, self.now_ms);
             }
+            // Without another offer, the member would not learn that the store has grown.
+            let next_bytes = || bytes() + budget.checkpoint_growth;
+            self.space.own.snapshot_bytes = self.outgoing.current_bytes().unwrap_or_else(next_bytes);
         }
+        let leader = self.space.others.get(&self.group.leader());
+        self.space.account.next_snapshot_bytes = leader.map_or(0, |room| room.snapshot_bytes);
     }
 
     /// Returns the other voters that are running.

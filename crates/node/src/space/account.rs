@@ -29,6 +29,8 @@ impl SnapshotNeed {
 pub(crate) struct Account {
     pub(crate) budget: Budget,
     pub(crate) snapshot_need: SnapshotNeed,
+    /// The size of the snapshot that the leader would send next, or 0 if it is unknown.
+    pub(crate) next_snapshot_bytes: u64,
     /// The store's counters as of the last step.
     usage: Usage,
     /// The last measurement of both volumes, and the bytes that the store had written before it.
@@ -64,6 +66,7 @@ impl Account {
         let mut account = Self {
             budget,
             snapshot_need,
+            next_snapshot_bytes: 0,
             usage,
             free: UNLIMITED,
             wal_free: UNLIMITED,
@@ -254,7 +257,10 @@ impl Account {
     pub(crate) fn room(&self) -> Room {
         let (budget, usage, free) = (self.budget, self.usage, self.free());
         let grace = |count: u64, from| budget.grace().saturating_sub(count.saturating_sub(from));
-        let snapshot_needs = self.snapshot_need.0.load(Ordering::Relaxed);
+        let snapshot_needs = match self.snapshot_need.0.load(Ordering::Relaxed) {
+            0 => 0,
+            refused => refused.max(budget.for_snapshot(self.next_snapshot_bytes)),
+        };
         Room {
             put_bytes: self.put_room(),
             delete_bytes: budget
@@ -371,6 +377,10 @@ mod tests {
         account.update(usage, 0, 0);
         assert_eq!(lacks_mib(&mut account, 0, 10), 147, "records that are only in memory");
         assert_eq!(lacks_mib(&mut account, 100, 10), 0);
+        account.next_snapshot_bytes = 150 << 20;
+        assert_eq!(lacks_mib(&mut account, 100, 10), 98, "the leader's store has grown");
+        need.set(0);
+        assert_eq!(lacks_mib(&mut account, 0, 10), 0, "the snapshot is for another member");
     }
 
     #[test]
