@@ -96,7 +96,11 @@ impl Node {
             let mut finding = Finding::own(condition);
             if condition == Condition::SnapshotSpace {
                 let bytes = self.published.facts.snapshot_lacks_bytes;
-                finding.text += &format!(" It needs {bytes} more bytes ({} MiB).", bytes.div_ceil(1 << 20));
+                finding.text += &format!(
+                    " It needs {bytes} more bytes ({} MiB) to catch up. To accept puts, it must also keep its reserve \
+                     free.",
+                    bytes.div_ceil(1 << 20)
+                );
             } else if condition == Condition::Fenced
                 && (self.leader() == 0 || self.leads() || self.health.is_known_fenced(self.leader()))
             {
