@@ -39,7 +39,8 @@ impl Node {
         let others: Vec<_> = able.map(|voter| self.successor_candidate(voter, &voters, &topology)).collect();
         let leader = self.candidate(own, self.disks.own(), &topology);
         self.name_successors(&others);
-        if self.is_blocked_by_stalls(|member| voters.iter().any(|voter| voter.member == member)) {
+        let is_active = |member| voters.iter().any(|voter| voter.member == member);
+        if self.is_blocked_by_stalls(|member| is_active(member) || self.may_yet_respond(member)) {
             return self.abdicate(&others, &voters, effects);
         }
         let latest_ms = topology.commit_ms_with(own, |voter| self.links.latest_round_trip_ms(voter));
@@ -53,6 +54,12 @@ impl Node {
             self.begin_transfer(None, to, effects);
             self.note_handover(to, reason, effects);
         }
+    }
+
+    /// Returns whether `member` answers pings, and has not had time to respond to this new leader.
+    fn may_yet_respond(&self, member: u64) -> bool {
+        let round_trip_ms = u64::from(self.links.to(member).round_trip_ms.unwrap_or(0));
+        self.links.answers(member) && self.now_ms < self.leader_since_ms + round_trip_ms + self.config.election_ms
     }
 
     /// Gives up the entries that cannot reach a quorum, if another voter reaches one. The most up-to-date voter has the

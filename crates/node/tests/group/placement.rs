@@ -3,6 +3,8 @@
 use cetera_node::Duties;
 use cetera_node::auto::{Phase, Report};
 use cetera_node::event::{Event, Reply, Ticket};
+use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
+use cetera_proto::raftpb::MessageType;
 use cetera_rng::member_id::replica_id;
 
 use crate::group::harness::{Cluster, TICK_MS, seconds};
@@ -56,6 +58,40 @@ fn a_priority_does_not_favor_a_member_with_a_slow_disk() {
     cluster.resume_disk(0);
     cluster.tick(seconds(20));
     assert_eq!(cluster.leader(), Some(0));
+}
+
+#[test]
+fn a_new_leader_with_a_stalled_link_gives_distant_voters_time_to_respond() {
+    let mut cluster = Cluster::new(5);
+    let old = cluster.elect(None);
+    cluster.tick(seconds(3));
+    let [new, stalled, distant @ ..] = [1, 2, 3, 4].map(|step| (old + step) % 5);
+    // With a short election timeout, the last reports may be too old to count as contact.
+    cluster.misses_reports = Some(new);
+    let run = |cluster: &mut Cluster, ticks: usize, silent: &[usize]| {
+        let is_from = |message: &PeerMessage, at: usize| message.from == at as u64 + 1;
+        let passes = |message: &PeerMessage| match &message.body {
+            Some(Body::BulkPing(_)) => !is_from(message, stalled),
+            Some(Body::Raft(raft)) if raft.r#type() == MessageType::MsgApp => message.to != stalled as u64 + 1,
+            Some(Body::Raft(_)) => !silent.iter().any(|at| is_from(message, *at)),
+            _ => true,
+        };
+        for _ in 0..ticks {
+            cluster.now_ms += TICK_MS;
+            (0..5).for_each(|at| cluster.tick_one(at));
+            while !cluster.queue.is_empty() {
+                cluster.queue.retain(passes);
+                cluster.deliver();
+            }
+        }
+    };
+    run(&mut cluster, seconds(6), &[]);
+    let term = cluster.published(old).term;
+    cluster.transfer(old, Some(new));
+    run(&mut cluster, 4, &distant);
+    assert_eq!((cluster.leader(), cluster.published(new).term), (Some(new), term + 1));
+    run(&mut cluster, seconds(3), &distant);
+    assert!(cluster.published(old).term > term + 1, "it hands over if they never respond");
 }
 
 #[test]
