@@ -102,11 +102,16 @@ fn the_status_says_how_much_space_a_snapshot_lacks() {
             text.split_once(" more bytes").and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok()).unwrap()
         };
         let (first, client, value) = (lacks(), cluster[0].client(), noise(1, UNIT));
-        (0..100).for_each(|number| when_it_fits(|| put(&client, &format!("new/{number}"), &value)));
-        let bytes = eventually("a figure that includes the new keys", || match lacks() {
-            bytes if bytes >= first + 95 * UNIT => Ok(bytes),
-            bytes => Err((first, bytes)),
-        });
+        let mut bytes = first;
+        // After only a few writes, the leader's log still continues from the refused snapshot.
+        for keys in [0..10, 10..100] {
+            let least = first + (keys.end - 5) * UNIT;
+            keys.for_each(|number| when_it_fits(|| put(&client, &format!("new/{number}"), &value)));
+            bytes = eventually("a figure that includes the new keys", || match lacks() {
+                bytes if bytes >= least => Ok(bytes),
+                bytes => Err((first, bytes)),
+            });
+        }
         volumes[2].resize_to_leave(volumes[2].free_bytes() + bytes);
         await_writes(&cluster[2]);
         assert_eq!(["hot", "new/"].map(|prefix| count(&cluster[2].client(), prefix)), [1, 100]);

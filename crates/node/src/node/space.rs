@@ -209,15 +209,14 @@ impl Node {
         }
         self.space.own.snapshot_bytes = 0;
         for (&member, room) in self.space.others.iter().filter(|(_, room)| room.snapshot_lacks_bytes > 0) {
-            // The store may have shrunk since the member refused it. Otherwise, the refused snapshot is kept, because
-            // the member asks for the space that it needs.
-            self.outgoing.drop_if_larger(bytes().max(room.entry_bytes));
+            // A new snapshot takes less space than the refused one and the entries after it, which the member would
+            // write to both of its logs.
+            self.outgoing.drop_if_larger(0);
             if bytes() > room.entry_bytes {
                 self.outgoing.postpone(member, self.now_ms);
             }
             // Without another offer, the member would not learn that the store has grown.
-            let next_bytes = || bytes() + budget.checkpoint_growth;
-            self.space.own.snapshot_bytes = self.outgoing.current_bytes().unwrap_or_else(next_bytes);
+            self.space.own.snapshot_bytes = bytes() + budget.checkpoint_growth;
         }
         let leader = self.space.others.get(&self.group.leader());
         self.space.account.next_snapshot_bytes = leader.map_or(0, |room| room.snapshot_bytes);

@@ -217,14 +217,9 @@ impl OutgoingSnapshots {
 
     /// Drops the current snapshot if it exceeds `bytes` and no transfer needs it. A later one may be smaller.
     pub(crate) fn drop_if_larger(&mut self, bytes: u64) {
-        if self.sending.is_empty() && self.wanted.is_empty() && self.current_bytes().is_some_and(|it| it > bytes) {
-            self.current = None;
+        if self.sending.is_empty() && self.wanted.is_empty() {
+            self.current.take_if(|(it, _)| it.files.iter().map(|(file, _)| file.bytes).sum::<u64>() > bytes);
         }
-    }
-
-    /// Returns the size of the current snapshot.
-    pub(crate) fn current_bytes(&self) -> Option<u64> {
-        self.current.as_ref().map(|(it, _)| it.files.iter().map(|(file, _)| file.bytes).sum())
     }
 
     /// Drops the current snapshot if it has been unused for a while, or if the log, which starts at `first_index`, no
