@@ -20,10 +20,15 @@ use crate::versions;
 /// # Errors
 /// Fails if the node stops.
 pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
-    let published = proposer.node.published();
+    // A published state keeps its store on disk, even after a snapshot has replaced it. The member may need that space
+    // to apply this request.
+    let (member_id, cluster_id) = {
+        let published = proposer.node.published();
+        (published.member_id, published.cluster_id)
+    };
     // Like etcd, publish on every start.
     let attributes = membershippb::ClusterMemberAttrSetRequest {
-        member_id: published.member_id,
+        member_id,
         member_attributes: Some(membershippb::Attributes {
             name: config.name.clone(),
             client_urls: config.advertise_client.clone(),
@@ -35,12 +40,14 @@ pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
     })?;
     log::info!(
         "published local member to cluster through raft",
-        "local-member-id" = log::Hex(published.member_id),
-        "cluster-id" = log::Hex(published.cluster_id),
+        "local-member-id" = log::Hex(member_id),
+        "cluster-id" = log::Hex(cluster_id),
         "publish-timeout" = proposer.timeout,
     );
     let published = proposer.node.published();
-    if published.cluster_version.is_empty() && published.members.len() == 1 {
+    let sets_version = published.cluster_version.is_empty() && published.members.len() == 1;
+    drop(published);
+    if sets_version {
         let version = membershippb::ClusterVersionSetRequest { ver: config::STORAGE_VERSION.to_owned() };
         propose_until_applied(proposer, || pb::InternalRaftRequest {
             cluster_version_set: Some(version.clone().into()),
