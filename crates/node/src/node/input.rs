@@ -158,9 +158,12 @@ impl Node {
             return;
         }
         let is_member = self.state.membership().get(from).is_some();
+        // A new member knows its leader before it has a membership.
+        if is_member || from == self.group.leader() {
+            self.space.reported(from, disk.and_then(|disk| disk.room), body.as_ref());
+        }
         if is_member {
             self.disks.reported(from, disk);
-            self.space.reported(from, disk.and_then(|disk| disk.room), body.as_ref());
             if is_bulk {
                 self.links.received_bulk(from, false);
             }

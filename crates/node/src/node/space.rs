@@ -193,7 +193,8 @@ impl Node {
         let position = (self.group.term(), self.group.last_index());
         self.space.declined =
             self.space.declined.filter(|it| it.position == position && !self.has_room_for(it, self.own_room()));
-        self.space.others.retain(|member, _| self.state.membership().get(*member).is_some());
+        let leader = self.group.leader();
+        self.space.others.retain(|member, _| *member == leader || self.state.membership().get(*member).is_some());
         let rooms = self.other_voters().filter_map(|voter| self.space.others.get(&voter));
         let reported = rooms.filter(|room| !room.is_behind).map(|room| room.index).fold(self.space.own.index, u64::min);
         self.space.in_flight.release(reported);
@@ -218,8 +219,7 @@ impl Node {
             // Without another offer, the member would not learn that the store has grown.
             self.space.own.snapshot_bytes = bytes() + budget.checkpoint_growth;
         }
-        let leader = self.space.others.get(&self.group.leader());
-        self.space.account.next_snapshot_bytes = leader.map_or(0, |room| room.snapshot_bytes);
+        self.space.account.next_snapshot_bytes = self.space.others.get(&leader).map_or(0, |room| room.snapshot_bytes);
     }
 
     /// Returns the other voters that are running.
