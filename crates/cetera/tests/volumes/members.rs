@@ -1,10 +1,10 @@
 //! Tests admission, reclamation and catching up on volumes that are full or unequal.
 
-use cetera_proto::etcdserverpb::RangeRequest;
-use cetera_testbed::Cluster;
+use cetera_proto::etcdserverpb::{RangeRequest, RangeResponse};
 use cetera_testbed::cluster::{ELECTION, UNHEALTHY};
 use cetera_testbed::volume::{Volume, with_own_mounts};
 use cetera_testbed::wait::{eventually, retry};
+use cetera_testbed::{Cluster, Member};
 
 use super::{
     AUTO, UNIT, await_finding, await_reads, await_writes, compact, count, deletion, fill, noise, prepare, put, start,
@@ -90,6 +90,26 @@ fn start_with_a_snapshot_that_does_not_fit() -> (Vec<Volume>, Cluster) {
     (volumes, cluster)
 }
 
+/// Writes 100 keys while a member lacks the space for a snapshot, and then gives it exactly what the status asks for.
+fn write_and_add_the_requested_space(member: &Member, volume: &Volume) {
+    let lacks = || -> u64 {
+        let text = await_finding(member, "snapshot_space");
+        text.split_once(" more bytes").and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok()).unwrap()
+    };
+    let (first, client, value) = (lacks(), member.client(), noise(1, UNIT));
+    let mut bytes = first;
+    // After only a few writes, the leader's log still continues from the refused snapshot.
+    for keys in [0..10, 10..100] {
+        let least = first + (keys.end - 5) * UNIT;
+        keys.for_each(|number| when_it_fits(|| put(&client, &format!("new/{number}"), &value)));
+        bytes = eventually("a figure that includes the new keys", || match lacks() {
+            bytes if bytes >= least => Ok(bytes),
+            bytes => Err((first, bytes)),
+        });
+    }
+    volume.resize_to_leave(volume.free_bytes() + bytes);
+}
+
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
 fn the_status_says_how_much_space_a_snapshot_lacks() {
@@ -97,24 +117,33 @@ fn the_status_says_how_much_space_a_snapshot_lacks() {
         let (volumes, cluster) = start_with_a_snapshot_that_does_not_fit();
         let text = await_finding(&cluster[0], "snapshot_space");
         assert!(text.contains("m3") && (text.contains(" MB") || text.contains(" MiB")), "{text}");
-        let lacks = || -> u64 {
-            let text = await_finding(&cluster[0], "snapshot_space");
-            text.split_once(" more bytes").and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok()).unwrap()
-        };
-        let (first, client, value) = (lacks(), cluster[0].client(), noise(1, UNIT));
-        let mut bytes = first;
-        // After only a few writes, the leader's log still continues from the refused snapshot.
-        for keys in [0..10, 10..100] {
-            let least = first + (keys.end - 5) * UNIT;
-            keys.for_each(|number| when_it_fits(|| put(&client, &format!("new/{number}"), &value)));
-            bytes = eventually("a figure that includes the new keys", || match lacks() {
-                bytes if bytes >= least => Ok(bytes),
-                bytes => Err((first, bytes)),
-            });
-        }
-        volumes[2].resize_to_leave(volumes[2].free_bytes() + bytes);
+        write_and_add_the_requested_space(&cluster[0], &volumes[2]);
         await_writes(&cluster[2]);
         assert_eq!(["hot", "new/"].map(|prefix| count(&cluster[2].client(), prefix)), [1, 100]);
+    });
+}
+
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn the_status_says_how_much_space_a_new_member_lacks() {
+    with_own_mounts(|| {
+        let (_volumes, mut cluster) = prepare(&[900], &[]);
+        cluster[0].launch.set_env("CETERA_TEST_CATCH_UP_ENTRIES", 1);
+        cluster.start_all().settle();
+        let (client, value, volume) = (cluster[0].client(), noise(1, UNIT), Volume::new("tmpfs", 200 * UNIT));
+        (0..375).for_each(|number| when_it_fits(|| put(&client, &format!("key/{number}"), &value)));
+        let learner = cluster.add(true);
+        (cluster[learner].launch.data_dir, cluster[learner].launch.env) =
+            (volume.join("data"), cluster[0].launch.env.clone());
+        cluster[learner].start();
+        write_and_add_the_requested_space(&cluster[0], &volume);
+        let read = RangeRequest { key: "new/99".into(), serializable: true, ..Default::default() };
+        eventually("the last key", || {
+            match cluster[learner].connect().and_then(|it| it.call::<RangeResponse>("KV/Range", &read)) {
+                Ok(response) if response.count == 1 => Ok(()),
+                outcome => Err(outcome),
+            }
+        });
     });
 }
 

@@ -596,3 +596,25 @@ fn health_is_reported_after_a_log_failure() {
     frontends.stop(TEST_TIMEOUT);
     member.stop();
 }
+
+/// A state keeps its segments on disk, and the member may need their space before it can publish itself.
+#[test]
+fn a_member_that_cannot_publish_itself_holds_no_old_state() {
+    let disk = MemoryVfs::new();
+    let mut member = TestMember::start(&disk, LARGE, 1).expect("a new member");
+    let config = cetera_config::Config::read(&[], std::iter::empty(), &mut Vec::new()).expect("the defaults");
+    let ids = Arc::new(RequestIds::new(FIRST_ID + 500_000));
+    let proposer = crate::proposer::Proposer { node: member.handle.clone(), ids, timeout: TEST_TIMEOUT };
+    disk.fail(Fault::once(Op::Sync, FaultError::Eio).path(SEGMENT));
+    let old_state = Arc::downgrade(&member.handle.published());
+    let publishing = std::thread::spawn(move || crate::bootstrap::publish(&proposer, &config));
+    member.until("a failed attempt", |member| member.handle.published().log_failed);
+    member.until("the release of the old state", |member| {
+        let call = member.put(1, 10);
+        member.status(call);
+        old_state.strong_count() == 0
+    });
+    assert!(!publishing.is_finished());
+    member.stop();
+    assert!(publishing.join().expect("no panic").is_err());
+}
