@@ -94,7 +94,7 @@ fn start_with_a_snapshot_that_does_not_fit() -> (Vec<Volume>, Cluster) {
 fn write_and_add_the_requested_space(member: &Member, volume: &Volume) {
     let lacks = || -> u64 {
         let text = await_finding(member, "snapshot_space");
-        text.split_once(" more bytes").and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok()).unwrap()
+        text.split_once(" more bytes").and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok()).expect("a size")
     };
     let (first, client, value) = (lacks(), member.client(), noise(1, UNIT));
     let mut bytes = first;

@@ -607,7 +607,7 @@ fn a_member_that_cannot_publish_itself_holds_no_old_state() {
     let proposer = crate::proposer::Proposer { node: member.handle.clone(), ids, timeout: TEST_TIMEOUT };
     disk.fail(Fault::once(Op::Sync, FaultError::Eio).path(SEGMENT));
     let old_state = Arc::downgrade(&member.handle.published());
-    let publishing = std::thread::spawn(move || crate::bootstrap::publish(&proposer, &config));
+    let publishing = thread::spawn(move || crate::bootstrap::publish(&proposer, &config));
     member.until("a failed attempt", |member| member.handle.published().log_failed);
     member.until("the release of the old state", |member| {
         let call = member.put(1, 10);
