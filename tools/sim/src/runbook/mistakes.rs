@@ -5,7 +5,7 @@ use cetera_node::auto::{Status, Survey};
 use super::machines::TOKEN;
 use super::members::published;
 use super::model::Model;
-use super::{COMPARISON_US, Cluster, MACHINES, Runbook, SIZES, Step};
+use super::{COMPARISON_US, Cluster, MACHINES, Runbook, SIZES, Snapshot, Step};
 use crate::allowances::{Allowance, Fault};
 use crate::scenario::Script;
 
@@ -74,7 +74,9 @@ impl Runbook {
     /// Restores every member, but from two or three different snapshots.
     pub(super) fn mix_snapshots(&mut self) -> Step {
         let count = self.rng.pick(&[2, 2, 3]);
-        while self.snapshots.len() < count {
+        // An archive may hold the same data as an earlier snapshot, and members restored from both form one cluster.
+        let repeats = |all: &[Snapshot]| (1..all.len()).any(|at| all[..at].iter().any(|it| it.model == all[at].model));
+        while self.snapshots.len() < count || repeats(&self.snapshots[self.snapshots.len() - count..]) {
             self.save_snapshot()?;
         }
         self.prepare_mistake()?;
