@@ -11,7 +11,7 @@ from .hosts import DEADLINE_S, Host, Site, eventually
 
 SAMPLE = Path(__file__).with_name("kubeadm-etcd.yaml")
 MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
-CETERA_IMAGE = "registry.example.com/cetera:0.3.0"
+CETERA_IMAGE = "registry.example.com/cetera:0.4.0"
 
 
 def create_certificates(site: Site, hosts: list[Host]) -> None:
