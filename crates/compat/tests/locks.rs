@@ -1,4 +1,4 @@
-//! Locks and elections at a server that keeps none.
+//! Tests locks and elections.
 
 use cetera_testing::Server;
 use etcd_client::{Client, GetOptions, LockOptions, ProclaimOptions, ResignOptions};

@@ -1,8 +1,5 @@
 //! Several watches on one stream, and streams whose server goes away.
 
-#[path = "released/api_15e4bcb.rs"]
-mod api_15e4bcb;
-
 use cetera_testing::Server;
 use etcd_client::{Client, Error, WatchOptions, WatchResponse, WatchStream};
 

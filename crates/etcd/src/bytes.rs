@@ -106,7 +106,7 @@ pub fn prefix_end(prefix: &[u8]) -> Bytes {
 }
 
 /// Sets `key` and `end` to the range of keys that start with `key`.
-pub fn all_with_prefix(key: &mut Bytes, end: &mut Bytes) {
+pub(crate) fn all_with_prefix(key: &mut Bytes, end: &mut Bytes) {
     if key.is_empty() {
         *key = OPEN;
         *end = OPEN;
@@ -116,7 +116,7 @@ pub fn all_with_prefix(key: &mut Bytes, end: &mut Bytes) {
 }
 
 /// Sets `key` and `end` to the range of keys greater than or equal to `key`.
-pub fn all_from(key: &mut Bytes, end: &mut Bytes) {
+pub(crate) fn all_from(key: &mut Bytes, end: &mut Bytes) {
     if key.is_empty() {
         *key = OPEN;
     }

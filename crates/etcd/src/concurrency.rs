@@ -73,7 +73,3 @@ pub use stm::{Attempt, Committed, Isolation, Stm};
 #[cfg(feature = "serde")]
 pub(crate) use wait::random;
 pub use work_queue::{Job, Run, WorkQueue};
-
-/// The former name of [`BarrierGuard`].
-#[deprecated(note = "renamed to `BarrierGuard`")]
-pub type Inside = BarrierGuard;

@@ -1,7 +1,7 @@
 //! Defines the client's configuration.
 
 use crate::Status;
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 use crate::tls::Tls;
 use std::fmt;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(crate) struct Config {
     pub(crate) stream_window_bytes: u32,
     pub(crate) user: Option<(String, String)>,
     pub(crate) token: Option<String>,
-    #[cfg(not(no_tls))]
+    #[cfg(feature = "tls")]
     pub(crate) tls: Option<Tls>,
     pub(crate) on_failed_attempt: Option<Listener>,
     /// How often to sync the endpoints. `None` disables syncing.
@@ -56,7 +56,7 @@ impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = f.debug_struct("Config");
         fields.field("timeout", &self.timeout);
-        #[cfg(not(no_tls))]
+        #[cfg(feature = "tls")]
         fields.field("tls", &self.tls);
         fields.finish_non_exhaustive()
     }

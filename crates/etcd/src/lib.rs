@@ -41,7 +41,7 @@
 //! | Distribute jobs among workers | [`Client::work_queue`] |
 //! | Use barriers and queues | [`concurrency`] |
 //! | Confine a client to a key prefix | [`Client::namespace`] |
-//! | Configure timeouts, authentication and TLS | [`Client::builder`], [`Client::with_timeout`], [`Tls`] |
+//! | Configure timeouts, authentication and TLS | [`Client::builder`], [`Client::with_timeout`], `Tls` |
 //! | Administer a cluster | [`Client::members`], [`Client::member_at`], [`Client::auth`] |
 //! | Handle errors | [`Error`] |
 //! | Call etcd from synchronous code | [`blocking`] |
@@ -98,12 +98,12 @@
 //!
 //! # Feature flags
 //!
+//! - `tls` (default): TLS connections with `Tls`. Without it, the crate builds faster and compiles no C code, and the
+//!   client rejects `https` and `unixs` endpoints.
 //! - `naming` (default): service discovery with `Client::service`. Depends on `serde_json`.
 //! - `tonic`: load-balanced `tonic` channels with `Service::channel`. Implies `naming`.
 //! - `serde`: typed JSON values with `Client::get_json`, `Client::put_json`, `Client::update_json`, `Watch::json` and
 //!   `Cache::get_json`.
-//!
-//! The package `cetera-etcd-plain` is this crate without TLS. It builds faster and compiles no C code.
 
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
@@ -116,7 +116,6 @@ mod cluster;
 pub mod concurrency;
 mod config;
 pub mod cookbook;
-mod deprecated;
 mod error;
 mod execute;
 #[cfg(feature = "serde")]
@@ -140,7 +139,7 @@ mod stream;
 mod sync;
 #[doc(hidden)]
 pub mod time;
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 mod tls;
 mod transport;
 mod users;
@@ -153,8 +152,6 @@ pub use client::{Client, ClientBuilder, LeaseLost, Renewal};
 pub use cluster::{Member, Members};
 pub(crate) use config::Config;
 pub use config::{Endpoints, FailedAttempt, Listener};
-#[allow(deprecated)]
-pub use deprecated::Answer;
 pub use error::Error;
 pub use execute::ResponseFuture;
 #[cfg(feature = "serde")]
@@ -175,10 +172,10 @@ pub use release::disable_exit_handler;
 pub use response::{DeleteResponse, GetResponse, Header, KeyValue, OpResponse, PutResponse, TxnResponse};
 pub use status::Code;
 pub(crate) use status::Status;
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 pub use tls::Tls;
 /// The version of rustls that [`Tls::from_rustls`] accepts.
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 pub use tokio_rustls::rustls;
 pub use users::{Access, Auth, AuthStatus, Permission};
 pub use watch::{Event, Watch, Watcher};

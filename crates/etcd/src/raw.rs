@@ -21,15 +21,12 @@ use cetera_proto::services::MethodId;
 use prost::Message;
 
 pub use crate::client::RetryPolicy;
-/// The former name of [`RetryPolicy`].
-// A re-export rather than a type alias, because `use Repeat::*` must keep working.
-#[deprecated(note = "renamed to `RetryPolicy`")]
-#[doc(hidden)]
-pub use crate::client::RetryPolicy as Repeat;
 use crate::client::Token;
 #[doc(hidden)]
 pub use crate::maintenance::destination::Destination;
 pub use crate::namespace::Namespace;
+#[doc(hidden)]
+pub use crate::op::txn::is_read_only;
 pub use crate::status::Status;
 use crate::transport::balancer::Choice;
 #[doc(hidden)]
@@ -38,10 +35,6 @@ pub use crate::transport::parts::ResponseParts;
 use crate::transport::stream::{Receiver, Sender};
 pub use crate::watch::{Progress, RawWatcher};
 use crate::{Client, Code, Config};
-#[doc(hidden)]
-pub use crate::{bytes::all_from, bytes::all_with_prefix, op::txn::is_read_only};
-#[doc(hidden)]
-pub use cetera_formats::check_peer_urls;
 
 /// How often a streamed read starts over after the server has interrupted it.
 const RESTARTS_MAX: u32 = 3;

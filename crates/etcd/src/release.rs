@@ -148,13 +148,6 @@ impl Release {
         }
     }
 
-    /// Sends the request only if the process exits within the TTL.
-    pub(crate) fn at_exit(self) {
-        let ttl = self.ttl;
-        // The standby client has no connections to keep open meanwhile.
-        Arc::new(Release { client: self.client.standby(), ..self }.fallback()).defer_to_exit(ttl);
-    }
-
     /// Arranges to send the request when the returned value is dropped or the process exits.
     fn fallback(self) -> Fallback {
         if !IS_HANDLER_DISABLED.load(Ordering::Relaxed) {

@@ -9,7 +9,7 @@ pub(crate) mod message;
 pub(crate) mod parts;
 mod preface;
 mod probe;
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 mod sniff;
 // Windows has no SIGPIPE, and on Apple's systems Tokio sets `SO_NOSIGPIPE`.
 #[cfg(all(unix, not(target_vendor = "apple")))]

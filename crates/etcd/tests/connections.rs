@@ -1,10 +1,11 @@
 //! Endpoints that are silent, wrong, or gone for a while.
 
-use cetera_etcd::{Client, Error, Event};
+use cetera_etcd::{Client, Error, Event, FailedAttempt};
 use cetera_testing::Server;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::timeout;
 
 /// Long enough for anything that is not stuck.
@@ -79,6 +80,34 @@ async fn an_unreachable_endpoint_fails_within_the_timeout() {
     assert!(matches!(client.put("a", "b").await, Err(Error::Unreachable { .. })));
     assert!(matches!(client.watch("a").await, Err(Error::Unreachable { .. })));
     assert!(matches!(client.lease(SOON).await, Err(Error::Unreachable { .. })));
+}
+
+#[tokio::test]
+async fn refused_connections_are_reported_without_a_timeout() {
+    // A bound socket that does not listen refuses connections.
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    let refusing = socket.local_addr().expect("it is bound").to_string();
+    let server = Server::start().expect("a server");
+    for endpoints in [vec![refusing.as_str()], vec![refusing.as_str(), server.endpoint()]] {
+        let (failures, mut reported) = tokio::sync::mpsc::channel(1);
+        let report = move |failed: &FailedAttempt<'_>| {
+            let _ = failures.try_send((failed.endpoint.to_string(), failed.method, failed.status.clone()));
+        };
+        let builder = Client::builder(endpoints).wait_for_connection().on_failed_attempt(Arc::new(report));
+        let client = builder.build().expect("addresses");
+        let (endpoint, method, status) = tokio::select! {
+            () = async { while client.get("a").await.is_ok() {} } => panic!("a read failed"),
+            failure = timeout(SOON, reported.recv()) => failure.expect("soon").expect("a failure"),
+        };
+        assert_eq!((endpoint, method), (refusing.clone(), "/etcdserverpb.KV/Range"));
+        assert!(status.unreachable && status.message.contains("refused"), "{status}");
+    }
+}
+
+#[test]
+fn a_client_needs_an_endpoint() {
+    assert!(matches!(Client::new(Vec::<String>::new()), Err(Error::Invalid(_))));
 }
 
 #[test]

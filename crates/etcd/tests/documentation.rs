@@ -1,5 +1,5 @@
-//! Checks that every public asynchronous method of both client crates documents its cancel safety, and
-//! that no client uses a timer that a paused clock would affect.
+//! Checks that every public asynchronous method documents its cancel safety, and that no client uses a timer that a
+//! paused clock would affect.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ fn sources(crates: &[&str]) -> Vec<(PathBuf, String)> {
 
 #[test]
 fn every_timer_uses_real_time() {
-    for (path, text) in sources(&["etcd", "client", "compat"]).iter().filter(|(path, _)| !path.ends_with("time.rs")) {
+    for (path, text) in sources(&["etcd", "compat"]).iter().filter(|(path, _)| !path.ends_with("time.rs")) {
         let mut code = text.lines().take_while(|line| *line != "mod tests {").filter(|it| !it.trim().starts_with("//"));
         assert!(!code.any(|line| line.contains("tokio::time")), "{}: use `cetera_etcd::time`", path.display());
     }
@@ -30,7 +30,7 @@ fn every_timer_uses_real_time() {
 #[test]
 fn every_async_method_documents_its_cancel_safety() {
     let (mut methods, mut missing) = (0, Vec::new());
-    for (path, text) in sources(&["etcd", "client"]) {
+    for (path, text) in sources(&["etcd"]) {
         let lines: Vec<&str> = text.lines().map(str::trim).collect();
         for (at, line) in lines.iter().enumerate().filter(|(_, line)| line.starts_with("pub async fn ")) {
             let mut docs = lines[..at].iter().rev().take_while(|line| line.starts_with(['/', '#']));

@@ -1,7 +1,5 @@
 //! The tests of the client: one program, because each of its own would be linked with a whole server.
 
-#[path = "released/api_15e4bcb.rs"]
-mod api_15e4bcb;
 mod blocking;
 mod cache;
 mod cluster;

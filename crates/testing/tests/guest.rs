@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use cetera_client::{Client, Config, Get, Put};
+use cetera_etcd::Client;
 use cetera_testing::{Options, Server};
 
 /// Set in the process that is looked at.
@@ -32,13 +32,13 @@ fn use_servers() {
         let server = options.start().expect("a server");
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         runtime.block_on(async {
-            let client = Client::new(Config::new([server.endpoint()])).expect("an address");
-            client.put(Put::new("a", vec![7; 1_000_000])).await.expect("written");
-            client.put(Put::new("a", vec![7; 2_000_000])).await.expect_err("too large");
-            assert_eq!(client.get(Get::new("a")).await.expect("read").kvs.len(), 1);
+            let client = Client::new(server.endpoint()).expect("an address");
+            client.put("a", vec![7; 1_000_000]).await.expect("written");
+            client.put("a", vec![7; 2_000_000]).await.expect_err("too large");
+            assert_eq!(client.get("a").await.expect("read").kvs.len(), 1);
             server.restart().expect("the same port");
-            let client = Client::new(Config::new([server.endpoint()])).expect("an address");
-            assert_eq!(client.get(Get::new("a")).await.expect("read").kvs.len(), 1);
+            let client = Client::new(server.endpoint()).expect("an address");
+            assert_eq!(client.get("a").await.expect("read").kvs.len(), 1);
         });
     }
     Server::on("/proc/self/status").expect_err("no directory");

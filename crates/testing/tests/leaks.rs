@@ -5,7 +5,7 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicIsize, Ordering};
 
-use cetera_client::{Client, Config, Get, Put};
+use cetera_etcd::Client;
 use cetera_testbed::wait::eventually;
 use cetera_testing::Server;
 use tokio::runtime::Builder;
@@ -47,13 +47,13 @@ fn use_one(number: usize) {
     let server = Server::start().expect("a server");
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
-        let client = Client::new(Config::new([server.endpoint()])).expect("an address");
-        client.put(Put::new("number", number.to_string())).await.expect("written");
+        let client = Client::new(server.endpoint()).expect("an address");
+        client.put("number", number.to_string()).await.expect("written");
         if number.is_multiple_of(10) {
             server.restart().expect("the same port");
         }
-        let client = Client::new(Config::new([server.endpoint()])).expect("an address");
-        assert_eq!(client.get(Get::new("number")).await.expect("read").kvs[0].value, number.to_string());
+        let client = Client::new(server.endpoint()).expect("an address");
+        assert_eq!(client.get("number").await.expect("read").kvs[0].value, number.to_string());
         drop(server);
     });
 }

@@ -1,30 +1,26 @@
 //! What a test gets: servers that are there at once, stop and start again, each with its own data.
 
-#[path = "released/api_15e4bcb.rs"]
-mod api_15e4bcb;
-
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use cetera_client::{Client, Config, Get, Put};
+use cetera_etcd::Client;
 use cetera_testing::{Options, Server};
 
 /// Nothing here takes as long unless it hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 fn client(server: &Server) -> Client {
-    let config = Config { timeout: Some(PATIENCE), ..Config::new([server.endpoint()]) };
-    Client::new(config).expect("an address")
+    Client::builder(server.endpoint()).wait_for_connection().timeout(PATIENCE).build().expect("an address")
 }
 
 async fn put(client: &Client, key: &str, value: &str) {
-    client.put(Put::new(key.to_owned(), value.to_owned())).await.expect("written");
+    client.put(key, value).await.expect("written");
 }
 
 async fn get(client: &Client, key: &str) -> Option<String> {
-    let answer = client.get(Get::new(key.to_owned())).await.expect("read");
+    let answer = client.get(key).await.expect("read");
     answer.kvs.first().map(|kv| String::from_utf8(kv.value.to_vec()).expect("text"))
 }
 
@@ -100,7 +96,7 @@ async fn acknowledged_writes_survive_a_restart_at_any_time() {
             if is_over.load(Ordering::Acquire) {
                 return;
             }
-            if client(&own).put(Put::new("number", number.to_string())).await.is_ok() {
+            if client(&own).put("number", number.to_string()).await.is_ok() {
                 acknowledged.store(number, Ordering::Release);
             }
         }
@@ -160,7 +156,7 @@ fn invalid_options_are_rejected_with_a_reason() {
 #[tokio::test]
 async fn etcd_flags_are_accepted() {
     let server = Options::new().flag("max-request-bytes", "1000").start().expect("a server");
-    let error = client(&server).put(Put::new("a", vec![0; 2_000])).await.expect_err("too large");
+    let error = client(&server).put("a", vec![0; 2_000]).await.expect_err("too large");
     assert!(error.to_string().contains("etcdserver: request is too large"), "{error}");
 }
 
@@ -177,7 +173,7 @@ async fn history_is_kept_for_the_configured_retention() {
     loop {
         put(&client_of_short, "a", "b").await;
         put(&client_of_long, "a", "b").await;
-        match client_of_short.get(Get::new("a").revision(2)).await {
+        match client_of_short.get("a").revision(2).await {
             Ok(_) => assert!(begun.elapsed() < PATIENCE, "nothing is compacted"),
             Err(error) => {
                 assert!(error.to_string().contains("required revision has been compacted"), "{error}");
@@ -186,6 +182,6 @@ async fn history_is_kept_for_the_configured_retention() {
         }
     }
     assert!(begun.elapsed() >= Duration::from_millis(300));
-    assert_eq!(client_of_long.get(Get::new("a").revision(2)).await.expect("kept").kvs.len(), 1);
+    assert_eq!(client_of_long.get("a").revision(2).await.expect("kept").kvs.len(), 1);
     assert_eq!(get(&client_of_short, "a").await.as_deref(), Some("b"));
 }

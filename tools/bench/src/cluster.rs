@@ -112,15 +112,13 @@ pub(crate) async fn start_learner(leader: &Member, learner: &Member) -> Result<(
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         let sent = Instant::now();
-        match client.member_add(vec![url.clone()], true).await {
-            Ok(response) => {
+        match client.add_learner(url.as_str()).await {
+            Ok(added) => {
                 learner.spawn()?;
-                return Ok((response.member.ok_or("the response does not name the new member")?.id, sent));
+                return Ok((added.id, sent));
             }
             // A cluster rejects new members until its peers have been connected for a few seconds.
-            Err(error) if error.message().contains("unhealthy cluster") && Instant::now() < deadline => {
-                sleep(SAMPLE_INTERVAL * 10).await
-            }
+            Err(cetera_etcd::Error::Unhealthy) if Instant::now() < deadline => sleep(SAMPLE_INTERVAL * 10).await,
             Err(error) => return Err(format!("cannot add the learner: {error}")),
         }
     }

@@ -106,7 +106,7 @@ impl LargeValues {
             sleep(MARGIN).await;
             load.measure();
             let (id, added) = cluster::start_learner(leader, &members.spare).await?;
-            while let Err(error) = client.member_promote(id).await {
+            while let Err(error) = client.promote_member(id).await {
                 if added.elapsed() > PROMOTE_TIMEOUT {
                     return Err(format!("cannot promote the learner within {PROMOTE_TIMEOUT:?}: {error}"));
                 }

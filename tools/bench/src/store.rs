@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cetera_client::Put;
 use cetera_testbed::cli::{Arg, ArgMatches, value};
 use tokio::time::sleep;
 
@@ -87,7 +86,7 @@ impl Store {
         let client = members.first().client()?;
         for n in 0..self.rounds * 100 {
             let value = Bytes::from(vec![n as u8; LARGE_VALUE_BYTES]);
-            client.put(Put::new("large", value)).await.map_err(|error| format!("put {n} failed: {error}"))?;
+            client.put("large", value).await.map_err(|error| format!("put {n} failed: {error}"))?;
         }
         compact_all(&members.address(), false).await?;
         figures.set("memory_mb", megabytes(self.lowest(|| members.memory()).await));

@@ -3,7 +3,6 @@
 use std::process::Command;
 use std::{env, thread};
 
-use cetera_client::concurrency as legacy;
 use cetera_etcd::blocking::Wait;
 use cetera_etcd::concurrency::{Election, Mutex, RwLock, Session};
 use cetera_etcd::{Client, Error};
@@ -24,7 +23,7 @@ async fn exiting_releases_keys_and_never_hangs(kind: Implementation) -> Outcome 
     }
     let (cluster, client) = start(kind, 1).await?;
     client.work_queue("jobs").enqueue("job").await?;
-    for ending in ["return", "task", "exit", "blocking", "legacy", "no handler", "dequeue", "paused server"] {
+    for ending in ["return", "task", "exit", "blocking", "no handler", "dequeue", "paused server"] {
         let before = client.get("held/").await?.revision();
         let mut command = Command::new(env::current_exe()?);
         command.args(["--include-ignored", "--exact", thread::current().name().ok_or("the test has no name")?]);
@@ -46,8 +45,7 @@ async fn exiting_releases_keys_and_never_hangs(kind: Implementation) -> Outcome 
 }
 
 fn child(ending: &str) -> Outcome {
-    let endpoint = env::var("CHILD_ENDPOINT")?;
-    let client = Client::new(&endpoint)?;
+    let client = Client::new(env::var("CHILD_ENDPOINT")?)?;
     match ending {
         "return" => Runtime::new()?.block_on(async { acquire(&client).await.map(drop) })?,
         "blocking" => drop(acquire(&client).wait()?),
@@ -70,12 +68,6 @@ fn child(ending: &str) -> Outcome {
             queue.enqueue("item").await?;
             cancel_after(queue.dequeue(), async || count(&client, "plain/").await == 0).await;
             Outcome::Ok(())
-        })?,
-        "legacy" => Runtime::new()?.block_on(async {
-            let client = cetera_client::Client::new(cetera_client::Config::new([endpoint]))?;
-            let session = legacy::Session::new(&client, HOUR).await?;
-            legacy::Mutex::new(&session, "held/mutex").lock().await?;
-            Outcome::Ok(legacy::Election::new(&session, "held/election").campaign("a").await?)
         })?,
         _ => Runtime::new()?.block_on(async {
             let _guards = acquire(&client).await?;

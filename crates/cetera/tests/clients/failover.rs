@@ -20,9 +20,6 @@ async fn the_maximum_timeout_means_no_limit(kind: Implementation) -> Outcome {
     client.renew_lease(client.grant_lease(HOUR).await?).await?;
     assert!(client.cache("").await?.get("key").is_some());
 
-    let config = cetera_client::Config::new(cluster.endpoints());
-    let legacy = cetera_client::Client::new(cetera_client::Config { timeout: Some(MAX), dial_timeout: MAX, ..config })?;
-    assert_eq!(legacy.get(cetera_client::Get::new("key")).await?.count, 1);
     let options = etcd_client::ConnectOptions::new().with_timeout(MAX).with_connect_timeout(MAX);
     assert_eq!(
         etcd_client::Client::connect(cluster.endpoints(), Some(options)).await?.get("key", None).await?.count(),

@@ -2,20 +2,18 @@
 
 use std::time::Duration;
 
-use cetera_client::concurrency::{self as legacy, RecipeError};
 use cetera_etcd::concurrency::{DoubleBarrier, RwLock};
 use cetera_etcd::{Client, Error, LeaseLost};
 use tokio::time::timeout;
 
 use crate::clients::common::{Gate, until};
-use crate::clients::setup::{HOUR, Outcome, count, legacy_client, start};
+use crate::clients::setup::{HOUR, Outcome, count, start};
 use crate::programs::Implementation;
 
 on_both_servers!(
     every_guard_notices_a_deleted_key,
     a_deposed_leader_can_campaign_again,
     nested_locks_and_elections_are_independent,
-    the_legacy_mutex_does_not_reuse_a_lost_lock,
     a_leasing_write_keeps_waiting_after_a_compaction,
 );
 
@@ -54,7 +52,7 @@ async fn a_deposed_leader_can_campaign_again(kind: Implementation) -> Outcome {
 }
 
 async fn nested_locks_and_elections_are_independent(kind: Implementation) -> Outcome {
-    let (cluster, client) = start(kind, 1).await?;
+    let (_cluster, client) = start(kind, 1).await?;
     let _nested = (client.mutex("a/b").lock().await?, client.mutex("a/write").lock().await?);
     let writer = RwLock::new(&client, "a").write().await?;
     assert_eq!(client.mutex("a").try_lock().await.err(), Some(Error::Locked));
@@ -74,23 +72,7 @@ async fn nested_locks_and_elections_are_independent(kind: Implementation) -> Out
     assert_eq!(election.leader().await, Err(Error::NoElected));
     let _outer = election.campaign("outer").await?;
     assert_eq!(election.observe().try_next().await?.ok_or("no leader")?.value, "outer");
-    let session = legacy::Session::new(&legacy_client(&cluster)?, HOUR).await?;
-    assert_eq!(legacy::Election::new(&session, "e").leader().await?.kvs[0].value, "outer");
-    Ok(())
-}
-
-async fn the_legacy_mutex_does_not_reuse_a_lost_lock(kind: Implementation) -> Outcome {
-    let (cluster, client) = start(kind, 1).await?;
-    let session = legacy::Session::new(&legacy_client(&cluster)?, HOUR).await?;
-    let mut mutex = legacy::Mutex::new(&session, "job");
-    mutex.lock().await?;
-    client.delete(mutex.key()).await?;
-    let other = client.mutex("job").lock().await?;
-    assert_eq!(mutex.try_lock().await, Err(RecipeError::Locked));
-    other.unlock().await?;
-    mutex.lock().await?;
-    client.revoke_lease(session.lease()).await?;
-    assert_eq!(mutex.lock().await, Err(RecipeError::SessionExpired));
+    assert_eq!(election.leader().await?.value, "outer");
     Ok(())
 }
 

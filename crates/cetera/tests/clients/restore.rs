@@ -4,7 +4,7 @@ use cetera_etcd::{Change, Client, Error};
 use cetera_testbed::cluster::try_settle;
 
 use crate::clients::common::{Gate, until};
-use crate::clients::setup::{Outcome, legacy_client, restore_snapshot, save_snapshot, start, start_proxy};
+use crate::clients::setup::{Outcome, restore_snapshot, save_snapshot, start, start_proxy};
 use crate::programs::Implementation;
 
 on_both_servers!(
@@ -24,16 +24,14 @@ async fn caches_reload_and_watches_fail_after_a_restore(kind: Implementation) ->
     let cache = client.cache("a/").await?;
     let (mut watcher, mut listed, mut cached) =
         (client.watch("a/").await?, client.list_watch("a/"), cache.list_watch(""));
-    let mut legacy = legacy_client(&cluster)?.watch(cetera_client::Watch::new("a/lost").revision(1));
     let mut compat = etcd_client::Client::connect(cluster.endpoints(), None).await?.watch("a/", None).await?;
-    let _first = (listed.try_next().await?, cached.try_next().await?, legacy.next().await?, compat.message().await?);
+    let _first = (listed.try_next().await?, cached.try_next().await?, compat.message().await?);
 
     let (restored, _) = tokio::join!(restore_snapshot(kind, &cluster, &[]), lock.lost());
     restored?;
     cache.catch_up().await?;
     assert_eq!(cache.prefix("").kvs, client.get("a/").prefix().await?.kvs);
     assert_eq!(watcher.try_next().await, Err(Error::RolledBack));
-    assert!(legacy.next().await.is_err_and(|error| error.message().contains("restored")));
     assert!(compat.message().await.is_err_and(|error| error.to_string().contains("restored")));
     for change in [listed.try_next().await?, cached.try_next().await?] {
         assert!(matches!(change, Some(Change::All(found)) if found.count == 1 && found.kvs[0].value == "old"));

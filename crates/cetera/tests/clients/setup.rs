@@ -56,10 +56,6 @@ pub(crate) fn start_proxy(cluster: &Cluster) -> Outcome<(Server, Client)> {
     Ok((proxy, Client::builder(address).wait_for_connection().build()?))
 }
 
-pub(crate) fn legacy_client(cluster: &Cluster) -> Outcome<cetera_client::Client> {
-    Ok(cetera_client::Client::new(cetera_client::Config::new(cluster.endpoints()))?)
-}
-
 /// Returns the number of keys that start with `prefix`.
 pub(crate) async fn count(client: &Client, prefix: &str) -> i64 {
     client.get(prefix).prefix().count_only().await.expect("count the keys").count

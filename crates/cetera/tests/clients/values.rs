@@ -1,4 +1,4 @@
-//! Checks typed values, puts with a TTL, and the client without TLS.
+//! Checks typed values and puts with a TTL.
 
 use std::time::Duration;
 
@@ -9,12 +9,7 @@ use crate::clients::common::until;
 use crate::clients::setup::{HOUR, Outcome, count, start};
 use crate::programs::Implementation;
 
-on_both_servers!(
-    typed_values_round_trip,
-    concurrent_updates_are_not_lost,
-    a_put_with_a_ttl_expires,
-    the_plain_client_refuses_tls
-);
+on_both_servers!(typed_values_round_trip, concurrent_updates_are_not_lost, a_put_with_a_ttl_expires);
 
 async fn typed_values_round_trip(kind: Implementation) -> Outcome {
     let (_cluster, client) = start(kind, 1).await?;
@@ -58,14 +53,5 @@ async fn a_put_with_a_ttl_expires(kind: Implementation) -> Outcome {
     assert_eq!(client.leases().await?, []);
     client.put("key", "").ttl(Duration::from_secs(2)).await?;
     until("the key expires", async || count(&client, "key").await == 0).await;
-    Ok(())
-}
-
-async fn the_plain_client_refuses_tls(kind: Implementation) -> Outcome {
-    let (cluster, client) = start(kind, 1).await?;
-    cetera_etcd_plain::Client::new(cluster.endpoints())?.put("key", "").await?;
-    assert_eq!(count(&client, "key").await, 1);
-    let secure = cetera_etcd_plain::Client::new(format!("https://{}", cluster[0].address()));
-    assert!(secure.is_err_and(|error| error.to_string().contains("does not support TLS")));
     Ok(())
 }

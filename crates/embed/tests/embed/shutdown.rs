@@ -25,18 +25,17 @@ async fn dropped_guards_are_released_however_the_member_stops() {
     // The wait for releases is bounded, so this test must not depend on the speed of the disk.
     let options = Options::new(&dir).client_url(format!("http://{address}")).flag("unsafe-no-fsync", "true");
     let mut member = start(&options).await;
-    let mut sessions = Vec::new();
+    let mut live_guards = Vec::new();
     for (round, (is_graceful, uses_port)) in (1..).zip([(true, false), (false, false), (true, true), (false, true)]) {
         let client = Client::new(if uses_port { address.clone() } else { member.endpoint() }).unwrap();
         let session = Session::with_ttl(&client, TTL).await.unwrap();
-        Mutex::new(&session, format!("kept/{round}")).lock().await.unwrap().keep_until_exit();
+        live_guards.push(Mutex::new(&session, format!("kept/{round}")).lock().await.unwrap());
         drop((
             client.mutex("dropped/own").with_ttl(TTL).lock().await.unwrap(),
             Mutex::new(&session, "dropped/shared").lock().await.unwrap(),
             client.election("dropped/election").with_ttl(TTL).campaign("me").await.unwrap(),
             client.register("dropped/instance", "", TTL).await.unwrap(),
         ));
-        sessions.push(session);
         if is_graceful {
             // Another task keeps the releases from running at once.
             tokio::spawn(async { std::thread::sleep(Duration::from_millis(100)) });

@@ -3,7 +3,7 @@
 use super::Client;
 use crate::Error;
 use crate::config::{Config, Endpoints, Listener};
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 use crate::tls::Tls;
 use crate::transport::endpoint::Endpoint;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl ClientBuilder {
             stream_window_bytes: STREAM_WINDOW_BYTES,
             user: None,
             token: None,
-            #[cfg(not(no_tls))]
+            #[cfg(feature = "tls")]
             tls: None,
             on_failed_attempt: None,
             sync_interval: None,
@@ -106,7 +106,7 @@ impl ClientBuilder {
         self
     }
     /// Enables TLS for all endpoints except those with the `http` or `unix` scheme.
-    #[cfg(not(no_tls))]
+    #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: Tls) -> ClientBuilder {
         self.config.tls = Some(tls);
         self
@@ -163,7 +163,7 @@ impl ClientBuilder {
         if self.endpoints.is_empty() {
             return Err(Error::Invalid("no endpoints were specified".to_string()));
         }
-        #[cfg(not(no_tls))]
+        #[cfg(feature = "tls")]
         if let Some(tls) = &self.config.tls {
             tls.check()?;
         }

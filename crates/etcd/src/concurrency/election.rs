@@ -171,12 +171,6 @@ impl Leadership {
         self.waiter.leave().await
     }
 
-    /// Leaves the key in place until its lease expires or the process exits, as the legacy client does.
-    #[doc(hidden)]
-    pub fn keep_until_exit(self) {
-        self.waiter.keep_until_exit();
-    }
-
     /// Waits until the session is lost or the key is deleted, and returns the reason.
     ///
     /// # Cancel safety

@@ -209,17 +209,12 @@ impl Tenure {
     pub(super) fn confirm(&self, created: i64) {
         lock(&self.ledger.entries).held.insert(self.id.clone(), Some(created));
     }
-
-    /// Ends the tenure without releasing the key.
-    pub(super) fn keep_key(self) {
-        lock(&self.ledger.entries).held.remove(&self.id);
-    }
 }
 
 impl Drop for Tenure {
     fn drop(&mut self) {
         let mut entries = lock(&self.ledger.entries);
-        let Some(created) = entries.held.remove(&self.id) else { return };
+        let created = entries.held.remove(&self.id).flatten();
         if created.is_some() || self.in_doubt {
             entries.release(self.ledger.recipe(&self.id.0), created.unwrap_or(0), self.in_doubt);
         }

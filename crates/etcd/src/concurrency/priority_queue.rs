@@ -70,7 +70,7 @@ impl PriorityQueue {
     /// This method is cancel safe, and makes progress in a `select!` loop: the next call on this handle or a clone
     /// continues where a canceled one stopped. If none follows within a second, an item that was already removed is
     /// put back in its place, and the next call starts over. Dropping the last handle puts it back at once, even while
-    /// `main` returns. If a producer in Go or from an older release has taken that place, the item follows the others
+    /// `main` returns. If a producer in Go or from 0.1.x has taken that place, the item follows the others
     /// of its priority.
     pub async fn dequeue(&self) -> Result<KeyValue, Error> {
         self.dequeues.run(|| self.items.clone().dequeue()).await

@@ -66,7 +66,7 @@ impl Queue {
     /// This method is cancel safe, and makes progress in a `select!` loop: the next call on this handle or a clone
     /// continues where a canceled one stopped. If none follows within a second, an item that was already removed is
     /// put back in its place, and the next call starts over. Dropping the last handle puts it back at once, even while
-    /// `main` returns. Consumers in Go and from older releases find such an item at the back of the queue.
+    /// `main` returns. Consumers in Go and from 0.1.x find such an item at the back of the queue.
     pub async fn dequeue(&self) -> Result<KeyValue, Error> {
         self.dequeues.run(|| self.items.clone().dequeue()).await
     }

@@ -188,15 +188,6 @@ impl Waiter {
         reason
     }
 
-    /// Leaves the key in place until its lease expires or the process exits.
-    pub(super) fn keep_until_exit(self) {
-        let Some((tenure, _key_lock)) = lock(&self.held).take() else { return };
-        tenure.keep_key();
-        if !self.session.lease().has_ended() {
-            self.release().at_exit();
-        }
-    }
-
     fn release(&self) -> Release {
         let request = Request::Commit(Txn::new().when(self.exists()).then(Delete::new(&self.kv.key)));
         Release { client: self.session.client().clone(), request, ttl: self.session.lease().ttl() }

@@ -11,7 +11,7 @@
 //! holds one claim at a time, so revoking it undoes a claim even if that request is still in flight.
 //!
 //! Only the claims provide exclusion. Workers from version 0.1.0 ignore the idle keys and write no value for the
-//! deliveries, so they can share a queue. Older workers neither write nor read tokens.
+//! deliveries, so they can share a queue. Workers from 0.1.x neither write nor read tokens.
 
 mod backlog;
 mod claim;

@@ -2,11 +2,11 @@
 
 use super::endpoint::{Address, Endpoint};
 use super::preface::PrefaceCheck;
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 use super::sniff::{FirstByte, Sniffed};
 use crate::Config;
 use crate::time::sleep;
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 use crate::tls::{HandshakeError, Tls};
 use ::bytes::Bytes;
 use std::io;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 use tokio_rustls::rustls;
 
 /// The delay before trying a host's next address in parallel (RFC 8305).
@@ -63,7 +63,7 @@ pub(crate) struct Handshake {
 /// Connects to an endpoint within the dial timeout.
 pub(crate) async fn dial(endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure> {
     let connecting = async {
-        #[cfg(not(no_tls))]
+        #[cfg(feature = "tls")]
         if let Some(socket) = open_secure(endpoint, config.tls.as_ref(), b"h2").await? {
             return handshake(socket, true, config).await;
         }
@@ -74,7 +74,7 @@ pub(crate) async fn dial(endpoint: &Endpoint, config: &Config) -> Result<Handsha
     crate::time::timeout(config.dial_timeout, connecting).await.map_err(timed_out)?
 }
 
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 impl Endpoint {
     /// Connects as a client with the settings `tls` does, but for HTTP/1.1 and without a timeout.
     ///
@@ -158,13 +158,13 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
 }
 
 /// Returns the TLS settings for `endpoint`, or `None` if it uses plaintext.
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 fn tls_for(endpoint: &Endpoint, tls: Option<&Tls>) -> Option<Tls> {
     endpoint.tls.unwrap_or(tls.is_some_and(|tls| !tls.https_only)).then(|| tls.cloned().unwrap_or_default())
 }
 
 /// Returns `None` if the connection is to use plaintext, as it does for a `unix:` server that does not speak TLS.
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 async fn open_secure(
     endpoint: &Endpoint,
     tls: Option<&Tls>,
@@ -187,7 +187,7 @@ async fn open_secure(
 }
 
 /// Classifies a failed TLS handshake.
-#[cfg(not(no_tls))]
+#[cfg(feature = "tls")]
 fn tls_failure(error: &io::Error) -> Failure {
     match crate::tls::rustls_error(error) {
         Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
@@ -224,7 +224,7 @@ async fn handshake(socket: Box<dyn Socket>, tls: bool, config: &Config) -> Resul
     }
 }
 
-#[cfg(all(test, unix, not(no_tls)))]
+#[cfg(all(test, unix, feature = "tls"))]
 mod tests {
     use super::*;
     use std::io::{Read as _, Write as _};

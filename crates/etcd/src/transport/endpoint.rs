@@ -63,8 +63,8 @@ impl Endpoint {
                 Endpoint::tcp(text.to_owned(), text.strip_suffix('/').unwrap_or(text), None).map_err(invalid)?
             }
         };
-        if cfg!(no_tls) && endpoint.tls == Some(true) {
-            return Err(invalid("cetera-etcd-plain does not support TLS; depend on cetera-etcd instead"));
+        if !cfg!(feature = "tls") && endpoint.tls == Some(true) {
+            return Err(invalid("TLS support is not compiled in; enable the `tls` feature of cetera-etcd"));
         }
         Ok(endpoint)
     }
@@ -101,7 +101,7 @@ impl Endpoint {
 
     /// Returns the name to verify the server's certificate against, and an alternative. For a socket, Go's client uses
     /// the alternative: the file's name without a port.
-    #[cfg(not(no_tls))]
+    #[cfg(feature = "tls")]
     pub(crate) fn server_names(&self) -> (&str, Option<&str>) {
         match &self.address {
             Address::Tcp { host, .. } => (without_zone(host), None),

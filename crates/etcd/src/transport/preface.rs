@@ -49,7 +49,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for PrefaceCheck<T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let read = ready!(Pin::new(&mut self.io).poll_read(cx, buf));
-        #[cfg(not(no_tls))]
+        #[cfg(feature = "tls")]
         let read = read.map_err(crate::tls::mark_rejection);
         read?;
         if self.received.is_some() {

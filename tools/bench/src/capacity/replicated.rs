@@ -59,7 +59,7 @@ impl Capacity {
             load.measure();
             let (id, _) = start_learner(leader, &joiner).await?;
             caught_up(leader, &joiner).await?;
-            leader.client()?.member_promote(id).await.map_err(|error| format!("cannot promote: {error}"))?;
+            leader.client()?.promote_member(id).await.map_err(|error| format!("cannot promote: {error}"))?;
             end_phase("replacement")
         };
         tokio::select! {
@@ -99,7 +99,7 @@ async fn remove(leader: &Member, member: &Member) -> Result<(), String> {
     member.kill()?;
     let (client, deadline) = (leader.client()?, Instant::now() + Duration::from_secs(10));
     // A cluster rejects the removal until its peers have been connected for a few seconds.
-    while let Err(error) = client.member_remove(id).await {
+    while let Err(error) = client.remove_member(id).await {
         if Instant::now() > deadline {
             return Err(format!("cannot remove the follower: {error}"));
         }

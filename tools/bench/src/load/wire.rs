@@ -147,27 +147,38 @@ pub fn header_revision(response: &[u8]) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cetera_client::proto::etcdserverpb as pb;
-    use cetera_client::{Cmp, Compare, Get, Put, Txn};
+    use bytes::Bytes;
+    use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+    use cetera_proto::etcdserverpb::request_op::Request;
+    use cetera_proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
     #[test]
     fn requests_match_the_generated_encoder() {
         use prost::Message as _;
-        let (key, value) = (b"k/0000001".as_slice(), vec![7; 300]);
+        let (key, value) = (Bytes::from("k/0000001"), Bytes::from(vec![7; 300]));
+        let write = PutRequest { key: key.clone(), value: value.clone(), ..Default::default() };
+        let read = RangeRequest { key: key.clone(), ..Default::default() };
         let mut found = Vec::new();
-        put(&mut found, key, &value);
-        assert_eq!(found, Put::new(key, value.clone()).0.encode_to_vec());
+        put(&mut found, &key, &value);
+        assert_eq!(found, write.encode_to_vec());
         found.clear();
-        range(&mut found, key, b"l", 1000);
-        assert_eq!(found, Get::new(key).range(b"l".as_slice()).limit(1000).0.encode_to_vec());
+        range(&mut found, &key, b"l", 1000);
+        assert_eq!(found, RangeRequest { range_end: "l".into(), limit: 1000, ..read.clone() }.encode_to_vec());
         for revision in [0, 1, 1 << 40] {
             found.clear();
-            compare_and_put(&mut found, key, revision, &value);
-            let txn = Txn::new()
-                .when([Compare::mod_revision(key, Cmp::Equal, revision)])
-                .and_then([Put::new(key, value.clone()).into()])
-                .or_else([Get::new(key).into()]);
-            assert_eq!(pb::TxnRequest::decode(found.as_slice()).unwrap(), txn.0);
+            compare_and_put(&mut found, &key, revision, &value);
+            let txn = TxnRequest {
+                compare: vec![Compare {
+                    result: CompareResult::Equal.into(),
+                    target: CompareTarget::Mod.into(),
+                    key: key.clone(),
+                    target_union: Some(TargetUnion::ModRevision(revision)),
+                    ..Default::default()
+                }],
+                success: vec![RequestOp { request: Some(Request::RequestPut(write.clone())) }],
+                failure: vec![RequestOp { request: Some(Request::RequestRange(read.clone())) }],
+            };
+            assert_eq!(TxnRequest::decode(found.as_slice()).unwrap(), txn);
         }
     }
 

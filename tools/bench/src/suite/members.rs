@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cetera_client::{Client, Config};
+use cetera_etcd::Client;
 use cetera_testbed::cluster::try_leader;
 use cetera_testbed::process::{Launch, Place, Server};
 use tokio::time::{sleep, timeout};
@@ -53,9 +53,8 @@ impl Member {
 
     /// Returns a full client, for requests that the load generator cannot send.
     pub(crate) fn client(&self) -> Result<Client, String> {
-        let mut config = Config::new([self.address()]);
-        config.timeout = Some(Duration::from_secs(60));
-        Client::new(config).map_err(|error| error.to_string())
+        let builder = Client::builder(self.address()).wait_for_connection().timeout(Duration::from_secs(60));
+        builder.build().map_err(|error| error.to_string())
     }
 
     /// Starts the process without waiting for it.

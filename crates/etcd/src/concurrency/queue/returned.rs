@@ -2,7 +2,7 @@
 //!
 //! A priority queue is ordered by key, so the item gets its key back. A FIFO queue is ordered by revision, which a
 //! write cannot choose, so the item gets the key `NAME/.returned.REVISION.ID`. Consumers take those keys first, in key
-//! order. To Go's consumers and to older releases, they are ordinary items at the back.
+//! order. To consumers in Go and from 0.1.x, they are ordinary items at the back.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ impl Items {
                 let revision = format!("{:019}.", item.mod_revision);
                 create(&[&self.returned_prefix(), revision.as_bytes(), &item.key[self.directory.len()..]].concat())
             }
-            // Go's producers and older releases reuse sequence numbers. The item then gets a much higher one.
+            // Producers in Go and from 0.1.x reuse sequence numbers. The item then gets a much higher one.
             Order::Priority => {
                 let spare = format!("1{:015}", random() % 10_u64.pow(15));
                 let spare = create(&[&item.key[..item.key.len() - SEQUENCE_LEN], spare.as_bytes()].concat());

@@ -1,4 +1,0 @@
-//! Tests the legacy client.
-
-mod recipes;
-mod released;
