@@ -69,13 +69,3 @@ test("a warning reaches the header and the space card of a healthy cluster", asy
   await shown(page, "region", "Members").toContain("quota_filling");
   expectNoComplaint(page);
 });
-
-test("the status of an older release is shown without severities", async () => {
-  const [server] = await start(1);
-  const page = await open(browser, `${server.url}/ui/#/cluster`);
-  const json = { healthy: false, quorum: true, summary: "", details: ["m2 is down."], round_trips: [] };
-  await page.route("**/cetera/status", (route) => route.fulfill({ json }));
-  await shown(page, "region", "Status").toMatch(/Degraded\s+m2 is down/);
-  await shown(page, "region", "Members").toMatch(/Leader\s+Unknown/);
-  expectNoComplaint(page);
-});

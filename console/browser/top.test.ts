@@ -209,13 +209,7 @@ test("a read-only console shows limits without any action", async () => {
   expect(await page.getByRole("button", { name: /limit/i }).count()).toBe(0);
 });
 
-test("an older server and a user without root get a message, and no further requests", async () => {
-  await page.route(TOP, (route) => route.continue({ url: `${route.request().url()}-unknown` }));
-  await poll(page);
-  await page.getByText("Upgrade it").waitFor();
-  await expect.poll(polled).toBe(0);
-  await passThrough();
-
+test("a user without root gets a message, and no further requests", async () => {
   await Promise.all([page.waitForEvent("load"), page.getByTitle("Log out").click()]);
   await logIn("app-0");
   await page.getByText("requires the root role").waitFor();

@@ -4,7 +4,7 @@ import { computed, signal } from "@preact/signals";
 /** The server writes the sentences, in English. */
 export interface Finding {
   code: string;
-  severity?: "notice" | "warning" | "critical";
+  severity: "notice" | "warning" | "critical";
   text: string;
 }
 
@@ -25,11 +25,9 @@ interface Health {
   healthy: boolean;
   quorum: boolean;
   summary: string;
-  details: string[];
   round_trips: { between: string[]; ms: number }[];
-  /** An older release, which may respond behind a load balancer, omits these two. */
-  findings?: Finding[];
-  members?: MemberHealth[];
+  findings: Finding[];
+  members: MemberHealth[];
 }
 
 const TIMEOUT_MS = 10_000;
@@ -42,9 +40,7 @@ export const verdict = computed(
 );
 
 /** The most severe comes first. */
-export const findings = computed<Finding[]>(
-  () => health.value?.findings ?? health.value?.details.map((text) => ({ code: "", text })) ?? [],
-);
+export const findings = computed(() => health.value?.findings ?? []);
 export const backupFindings = computed(() => findings.value.filter(({ code }) => /^(backup|auto_restore)_/.test(code)));
 export const spaceFindings = computed(() => findings.value.filter(({ code }) => /_full|_filling|space/.test(code)));
 

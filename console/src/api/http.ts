@@ -10,7 +10,6 @@ const REJECTIONS = [3, 5, 7, 8, 9, 11, 16];
 /** A signed token is outdated after any change to users or roles. A client certificate does not replace a token. */
 const LOGIN_ERRORS = /user name is empty|invalid auth token|revision of auth store is old|^CommonName of client/;
 const UNKNOWN = 2;
-const NOT_FOUND = 5;
 const RESOURCE_EXHAUSTED = 8;
 const UNIMPLEMENTED = 12;
 const UNAVAILABLE = 14;
@@ -35,11 +34,6 @@ export class ApiError extends Error {
   /** Whether the user lacks permission. */
   get isForbidden(): boolean {
     return this.code === 7;
-  }
-
-  /** Whether the server lacks the route, for example because it runs an older release. */
-  get isUnimplemented(): boolean {
-    return this.code === UNIMPLEMENTED || (this.code === NOT_FOUND && this.message === "Not Found");
   }
 
   /** Whether the request is known to have had no effect. After other errors, such as a timeout, it may have had one. */

@@ -22,8 +22,7 @@ export const isDiscarded = signal(false);
 
 function stored(): Session | undefined {
   const text = sessionStorage.getItem(STORED);
-  // Earlier releases stored no ID.
-  return text ? { id: "", ...(JSON.parse(text) as Omit<Session, "id">) } : undefined;
+  return text ? (JSON.parse(text) as Session) : undefined;
 }
 
 /** Starts a session, or resumes the current one if the same user has logged in again. */

@@ -15,11 +15,9 @@ export function Findings({ of }: { of: Finding[] }) {
     <ul class="findings">
       {of.map(({ code, severity, text }) => (
         <li key={text}>
-          {severity && (
-            <span class={`badge severity-${severity}`} title={code}>
-              {words.value.health.severities[severity]}
-            </span>
-          )}
+          <span class={`badge severity-${severity}`} title={code}>
+            {words.value.health.severities[severity]}
+          </span>
           <span lang="en">
             <Sentence text={text} />
           </span>

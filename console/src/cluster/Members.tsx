@@ -23,7 +23,7 @@ export function Members({ members, progress, slowDisks, onChange }: Props) {
   const tellsOthers = iLead && members.length > 1;
   const leader = members.find(({ id }) => id === now?.leader);
   const leaderUrl = leader?.clientUrls.find((url) => /^https?:/.test(url));
-  // The member list stands in if the status lacks the members.
+  // The member list stands in until the member reports the status.
   const listed = members.map(({ id, name, isLearner }): MemberHealth => ({
     id: hexId(id),
     name,

@@ -20,22 +20,19 @@ const PERIODS = ["10", "60", "300"] as const;
 const ROWS = ["10", "50", "200"] as const;
 const ORDERS = ["LOAD", ...Object.keys(COLUMNS)] as Order[];
 
-/** An error that repeating the request would not fix. */
-type Obstacle = "needsRoot" | "unsupported";
-
 /** Shows the Top view: the busiest clients, prefixes and keys, and their limits. */
 export function TrafficView() {
-  const [met, setMet] = useState<Obstacle | undefined>(undefined);
+  const [isForbidden, setForbidden] = useState(false);
   // The view does not wait for the permissions, because they cannot be read without a quorum.
-  const obstacle = permissions.value?.isRoot === false ? "needsRoot" : met;
+  const needsRoot = isForbidden || permissions.value?.isRoot === false;
   return (
     <main class="traffic">
-      {obstacle ? <p class="message">{words.value.traffic[obstacle]}</p> : <Report onObstacle={setMet} />}
+      {needsRoot ? <p class="message">{words.value.traffic.needsRoot}</p> : <Report setForbidden={setForbidden} />}
     </main>
   );
 }
 
-function Report({ onObstacle }: { onObstacle: (obstacle: Obstacle) => void }) {
+function Report({ setForbidden }: { setForbidden: (isForbidden: boolean) => void }) {
   const { traffic: text, live } = words.value;
   const [period, setPeriod] = useState<(typeof PERIODS)[number]>("60");
   const [rows, setRows] = useState<(typeof ROWS)[number]>("10");
@@ -51,12 +48,11 @@ function Report({ onObstacle }: { onObstacle: (obstacle: Obstacle) => void }) {
         const charted = Number(period) === CHART_SECONDS ? ranked : top(CHART_SECONDS, 1, order, abort);
         return await Promise.all([ranked, charted]);
       } catch (error) {
-        if (error instanceof ApiError && error.isForbidden) onObstacle("needsRoot");
-        if (error instanceof ApiError && error.isUnimplemented) onObstacle("unsupported");
+        if (error instanceof ApiError && error.isForbidden) setForbidden(true);
         throw error;
       }
     },
-    [period, rows, order, onObstacle],
+    [period, rows, order, setForbidden],
   );
   // A new status arrives every two seconds while the tab is visible.
   const { value, error, reload } = useLoaded(load, pausedAt ?? status.value);

@@ -469,7 +469,6 @@ export const en = {
   traffic: {
     title: "Last 5 minutes",
     needsRoot: "Viewing the busiest clients and their limits requires the root role.",
-    unsupported: "This server does not report its busiest clients. Upgrade it, and then reload the page.",
     all: "All clients",
     throughput: "Throughput",
     period: "Period",
@@ -523,8 +522,7 @@ export const en = {
     scopes: {
       client:
         "Client limits apply on each member separately. A limit on an address is shared by all clients at that address.",
-      prefix:
-        "The limit covers all live keys that start with this prefix, and their values. Deletes always succeed. Setting a size ends rollback to older releases.",
+      prefix: "The limit covers all live keys that start with this prefix, and their values. Deletes always succeed.",
     },
     unlimited: "Unlimited",
     sizeHint: "Unlimited, or a size such as 1GiB",

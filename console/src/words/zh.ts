@@ -453,7 +453,6 @@ export const zh: Words = {
   traffic: {
     title: "最近 5 分钟",
     needsRoot: "查看最繁忙的客户端及其限额需要 root 角色。",
-    unsupported: "此服务器不提供客户端排行。请升级服务器，然后刷新页面。",
     all: "所有客户端",
     throughput: "吞吐量",
     period: "时段",
@@ -505,7 +504,7 @@ export const zh: Words = {
     perMember: "客户端限额在每个成员上分别生效。显示的用量来自最繁忙的成员。",
     scopes: {
       client: "客户端限额在每个成员上分别生效。地址的限额由该地址上的所有客户端共用。",
-      prefix: "限额涵盖以此前缀开头的所有现存键及其值。删除操作不受限制。设置大小限额后将无法回滚到旧版本。",
+      prefix: "限额涵盖以此前缀开头的所有现存键及其值。删除操作不受限制。",
     },
     unlimited: "不限",
     sizeHint: "不限，或输入大小，例如 1GiB",

@@ -1,8 +1,9 @@
 //! Computes candidates for the shell completion scripts.
 
+use cetera_formats::is_control;
+
 use super::parse::{find, first_word, known_flags};
 use super::{Command, Flag, Invocation, Kind};
-use crate::report::is_control;
 
 /// The hidden command that requests completions, as in Cobra.
 pub(super) const WORD: &[u8] = b"__complete";

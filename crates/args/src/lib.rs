@@ -22,7 +22,6 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::os::unix::ffi::OsStringExt;
 
-pub use cetera_formats::redact_keys;
 pub use complete::{answer as complete, script as completion_script};
 pub use flag::{Flag, Kind, Values};
 pub use help::options;

@@ -4,7 +4,6 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::Write as _;
 
-pub use cetera_formats::{escape, is_control};
 use cetera_formats::{escape_json, message};
 
 use crate::Command;

@@ -1,10 +1,9 @@
 //! Data directories written by released commits open completely and keep working. `released/make` (7e0cdb9),
 //! `released/make-15e4bcb` and `released/make-227d53df` generated them and recorded the old servers' responses.
 //!
-//! The modules check the rest of what `docs/reference/stability.md` promises.
+//! `interfaces` opens the data of later releases, and checks the rest of what the stability page promises.
 
 mod interfaces;
-mod programs;
 
 use std::fs::File;
 use std::path::Path;

@@ -442,14 +442,4 @@ mod tests {
         values.check_effects(&mut notes).expect("defaults are fine");
         assert_eq!(notes, [Note::NoEffect("enable-pprof", "true".into())]);
     }
-
-    #[test]
-    fn stay_awake_is_accepted_without_a_warning() {
-        for argument in ["--stay-awake", "--stay-awake=true", "--stay-awake=false"] {
-            let mut notes = Vec::new();
-            parse(&[argument]).expect("valid").check_effects(&mut notes).expect("valid");
-            assert!(notes.is_empty(), "{argument}: {notes:?}");
-        }
-        assert!(help().contains("--stay-awake 'true'\n    Has no effect."));
-    }
 }

@@ -48,10 +48,6 @@ pub use self::retention::Retention;
 pub use self::tracing::TracingConfig;
 use crate::flags::{Note, Origin, Stop, Values};
 
-/// The former name of [`MetricsConfig`].
-#[deprecated(note = "renamed to `MetricsConfig`")]
-pub type Told = MetricsConfig;
-
 /// The etcd release that Cetera is compatible with, and reports as its version.
 pub const VERSION: &str = "3.7.5";
 /// The storage version reported by Status and `/version`.
@@ -147,8 +143,6 @@ pub struct Config {
     pub raft_write_timeout: Duration,
     pub pre_vote: bool,
     pub stalled_leader_steps_down: bool,
-    /// `--stay-awake`, which has no effect.
-    pub stay_awake: bool,
     pub strict_reconfig_check: bool,
     pub max_learners: usize,
     pub max_learners_before_upgrade: Option<u64>,
@@ -291,7 +285,6 @@ impl Config {
             raft_write_timeout: values.duration("raft-write-timeout").max(RAFT_TIMEOUT_MIN),
             pre_vote: values.bool("pre-vote"),
             stalled_leader_steps_down: values.bool("stalled-leader-steps-down"),
-            stay_awake: values.bool("stay-awake"),
             strict_reconfig_check: values.bool("strict-reconfig-check"),
             max_learners: number(&values, "max-learners")?,
             max_learners_before_upgrade: number::<i64>(&values, "max-learners-before-upgrade")?.try_into().ok(),
@@ -627,7 +620,7 @@ pub fn shown(flags: &Values) -> Vec<(&'static str, String)> {
         .collect()
 }
 
-/// Returns `<name>.etcd`. Older releases read an unquoted `name: 001` in the file as `1.0`, so a member that has its
+/// Returns `<name>.etcd`. Cetera 0.1.0b read an unquoted `name: 001` in the file as `1.0`, so a member that has its
 /// data under that name keeps using it.
 fn default_data_dir(name: &str, origin: Origin, exists: impl Fn(&Path) -> bool) -> PathBuf {
     let dir = PathBuf::from(format!("{name}.etcd"));

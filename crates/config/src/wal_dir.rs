@@ -45,7 +45,7 @@ pub fn settle(vfs: &Arc<dyn Vfs>, data_dir: &Path, wal_dir: Option<&Path>) -> Re
         };
     };
     let failed = |error: io::Error| format!("--wal-dir={}: {error}", wal_dir.display());
-    // The next start may have another working directory, and older releases cannot follow a relative link.
+    // The next start may have another working directory.
     let wal_dir = std::path::absolute(wal_dir).map_err(failed)?;
     check_location(data_dir, &wal_dir)?;
     if let Some(dangling) = dangling
@@ -124,7 +124,7 @@ fn verify(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), String> 
             wal_dir.display()
         ));
     }
-    // Older releases neither lock their log nor record its owner.
+    // Cetera 0.1.0a and 0.1.0b neither lock their log nor record its owner.
     if is_locked(wal_dir) || (ownership::last_owner(vfs, wal_dir)?.is_none() && has_open_segment(wal_dir)) {
         return Err(ownership::in_use(wal_dir));
     }
@@ -190,7 +190,7 @@ fn verify_move(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), Str
             None => Ok(()),
         };
     }
-    // Logs from older releases record no owner, so the data directory must show that it had a log.
+    // Logs from 0.1.0a and 0.1.0b record no owner, so the data directory must show that it had a log.
     let lost_its_log = data_dir.join("member/format").exists() && !link.exists();
     let has_no_owner = ownership::last_owner(vfs, wal_dir)?.is_none();
     if has_no_owner && !lost_its_log && !ownership::had_log(vfs, data_dir)? && new_identity != identity(&link)? {

@@ -44,7 +44,7 @@ pub(crate) fn argify(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
         rest = &rest[taken..];
     }
     if is_unclosed {
-        crate::cli::warn("ignoring a quote that is not closed on its line");
+        cetera_args::warn("ignoring a quote that is not closed on its line");
     }
     Ok(args)
 }

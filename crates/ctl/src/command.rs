@@ -38,7 +38,8 @@ mod user;
 mod version;
 mod watch;
 
-use crate::cli::Command;
+use cetera_args::Command;
+
 use crate::connect::GLOBAL_FLAGS;
 
 const KEY_VALUE: &str = "Key-value commands";

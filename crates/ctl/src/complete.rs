@@ -1,6 +1,7 @@
 //! Completes keys for the shell. It never prompts or reports an error, and gives up quickly.
 
-use crate::cli::{Invocation, Values};
+use cetera_args::{Invocation, Values};
+
 use crate::connect::{Config, GLOBAL_FLAGS, apply_environment};
 use crate::transfer::client::Bounded;
 use crate::walk::{Folders, Walk};

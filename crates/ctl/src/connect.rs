@@ -7,11 +7,11 @@ pub(crate) mod rpc;
 mod tls;
 pub(crate) mod unreachable;
 
-use crate::cli::{Flag, Invocation, Values, print, warn};
-use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::printer::{Format, Output, Text};
 use crate::prompt;
+use cetera_args::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use cetera_args::log;
+use cetera_args::{Flag, Invocation, Values, print, warn};
 use cetera_etcd::raw::ParsedEndpoint;
 use cetera_etcd::{Client, ClientBuilder, Endpoints, Tls};
 use cetera_formats as go;
@@ -225,9 +225,9 @@ impl Session {
     /// Like [`Session::call`], for a `command` that only Cetera supports.
     pub(crate) fn call_own<R: rpc::Request>(&self, command: &str, request: &R) -> Result<R::Response, Exit> {
         self.block_on(rpc::quietly(rpc::paced(&self.client, request))).map_err(|error| match error.0.code {
-            cetera_etcd::Code::Unimplemented if error.0.reason() != Cause::NotInNamespace => {
-                Exit::error(format!("this server does not support {command}: it is etcd or an older Cetera release"))
-            }
+            cetera_etcd::Code::Unimplemented if error.0.reason() != Cause::NotInNamespace => Exit::error(format!(
+                "this server does not support {command}: it is etcd or a Cetera release before 0.3.0"
+            )),
             _ if error.0.is_etcd() => Exit::error(error.0.message),
             _ => error.into(),
         })
@@ -283,7 +283,7 @@ impl Session {
     /// Prints `text` about a failure at one endpoint, for a command that continues with the others.
     pub(crate) fn report_at(&self, endpoint: &str, error: &rpc::Error, text: &str) {
         let label = if crate::program::is_cetera() { "Error: " } else { "" };
-        crate::cli::report::note(format_args!("{label}{text}"));
+        cetera_args::report::note(format_args!("{label}{text}"));
         hint::blame_at(&error.0, self.hint_target(endpoint));
     }
 

@@ -12,7 +12,7 @@ use crate::printer::{Format, Output};
 
 /// Parses a line of `txn` input as both a comparison and an operation.
 pub fn txn_line(line: &[u8]) -> (Option<Compare>, Option<RequestOp>) {
-    crate::cli::silence_warnings();
+    cetera_args::silence_warnings();
     crate::command::txn::read_line(line)
 }
 
@@ -25,7 +25,7 @@ pub fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
 /// # Errors
 /// Returns the text that would be printed.
 pub fn command_line(args: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, String> {
-    crate::cli::read(&crate::command::ROOT, args)
+    cetera_args::read(&crate::command::ROOT, args)
 }
 
 /// Decodes a response of the type that `kind` selects, and returns it in every output format.

@@ -7,7 +7,7 @@ mod processes;
 pub(crate) mod signals;
 mod witness;
 
-use crate::cli::{Flag, warn_always};
+use cetera_args::{Flag, warn_always};
 use processes::{Process, Tree};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};

@@ -9,13 +9,13 @@ mod simple;
 mod space;
 mod table;
 
-pub(crate) use crate::cli::bytes_text;
+pub(crate) use cetera_args::bytes_text;
 pub(crate) use json::message::kv_fields;
 pub(crate) use json::writer::Object;
 pub(crate) use listing::{Listing, Row};
 pub(crate) use table::{PAIR_TITLES, lease_text, leases as lease_table, pair_cells};
 
-use crate::exit::{BAD_FEATURE, Exit};
+use cetera_args::exit::{BAD_FEATURE, Exit};
 use cetera_proto::ceterapb::FoldersResponse;
 use cetera_proto::etcdserverpb::{
     AlarmResponse, AlarmType, AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse,

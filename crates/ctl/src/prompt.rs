@@ -1,7 +1,7 @@
 //! Reads passwords from standard input, in the same way for setting one and for logging in.
 
-use crate::exit::Exit;
 use crate::input;
+use cetera_args::exit::Exit;
 use rustix::process::{Signal, getpid, kill_process, kill_process_group};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 use std::io::{self, IsTerminal, Read, Write, stderr, stdin};

@@ -3,8 +3,8 @@
 pub(crate) mod client;
 pub(crate) mod line;
 
-use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::Format;
+use cetera_args::exit::{BAD_FEATURE, Exit};
 use cetera_etcd::raw::Destination;
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -120,7 +120,7 @@ mod tests {
         let escaped = r"a\u{1b}[2J\u{9b}\n\u{202e}é";
         assert_eq!(text.0, format!("  NAME\n  {escaped}\n- {escaped}\n"));
         let printed = json(&name.into());
-        assert!(!printed.trim_end().contains(cetera_args::report::is_control), "{printed:?}");
+        assert!(!printed.trim_end().contains(cetera_formats::is_control), "{printed:?}");
         assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), name);
     }
 

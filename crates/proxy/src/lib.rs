@@ -15,9 +15,6 @@ pub mod gateway;
 pub mod grpc;
 mod supervision;
 
-pub use cetera_discovery::srv::Target;
-pub use gateway::parse_endpoint;
-
 use std::ffi::OsString;
 
 use cetera_args::Command;

@@ -14,13 +14,13 @@ mod streams;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use cetera_discovery::srv::Target;
 use cetera_etcd::raw::RetryPolicy;
 use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::raw::proto::v3lockpb::{LockRequest, LockResponse};
 use cetera_etcd::{Client, Error, Event};
-use cetera_proxy::gateway;
+use cetera_proxy::gateway::{self, parse_endpoint};
 use cetera_proxy::grpc::{GrpcProxy, Options};
-use cetera_proxy::{Target, parse_endpoint};
 use cetera_testing::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};

@@ -1,6 +1,6 @@
 //! Implements `etcdutl`, the offline tool for snapshots and data directories.
 //!
-//! This crate is internal to Cetera, except for its entry points; see `docs/reference/stability.md`.
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
 //!
 //! Commands, flags and output match etcdutl 3.7. Files from any etcd 3 release are accepted and treated as untrusted.
 //! A stopped member can be read in place of a file. Inputs are never modified, and an output gets its final name only
@@ -8,7 +8,6 @@
 
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
 pub mod ctl;
 mod directory;
 mod hashkv;

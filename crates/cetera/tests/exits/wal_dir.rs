@@ -18,7 +18,7 @@ fn cold_copy(from: &str, to: &str) -> String {
 fn a_copy_does_not_take_the_log_of_a_running_older_release() {
     let site = Site::new();
     site.sh(&format!("{MAKE_LEGACY}; cp -a data copy"));
-    // An older release holds no lock on its log, only the open segment.
+    // Cetera 0.1.0b holds no lock on its log, only the open segment.
     let _segment = fs::File::open(site.path(site.sh("ls wal/*.wal | head -n 1").trim())).expect("a segment");
     site.assert_refused("copy", None, "another process is using this write-ahead log");
 }
@@ -104,7 +104,7 @@ fn nested_log_is_linked_absolutely_and_can_be_backed_up_and_restored() {
     let site = Site::new();
     for (data, wal) in [("nested", "nested/wal"), ("same", "same")] {
         site.start(data, Some(wal)).line("put b 1");
-        // Older releases cannot follow a relative link.
+        // The next start may have another working directory.
         assert_eq!(fs::read_link(site.path(data).join("member/wal")).expect("a link"), site.path(wal));
         site.sh(&format!("rm -rf copy; {}; mv copy/member/wal copy/wal", cold_copy(data, "copy")));
         assert_eq!(keys_of(&site.start("copy", Some("copy/wal"))), "b");
@@ -143,7 +143,7 @@ fn first_start_moves_a_restored_log_to_wal_dir() {
     site.sh("cp restored/member/wal/owner restored/member/wal-id .");
     drop(site.start("restored", None));
     site.assert_refused("restored", Some("empty"), "move its files");
-    // An older release runs without updating the ownership files.
+    // Cetera 0.1.0b runs without updating the ownership files.
     site.sh("mv owner restored/member/wal; mv wal-id restored/member");
     site.assert_refused("restored", Some("empty"), "move its files");
 }

@@ -38,7 +38,7 @@ impl Values {
                 notes.push(unrecognized(&variable, &text));
                 continue;
             }
-            // Older releases ignore this spelling, and an upgrade must not disable a TLS check.
+            // etcd and Cetera 0.2.0 ignore this spelling, and an upgrade must not disable a TLS check.
             if name == "experimental-peer-skip-client-san-verification"
                 && cetera_formats::parse_bool(&text) == Ok(true)
                 && cetera_formats::parse_go_bool(&text).is_err()

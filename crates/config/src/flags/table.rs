@@ -434,7 +434,7 @@ pub const SECTIONS: &[Section] = &[
                 Choice(&["on", "off", "true", "false"]),
                 "off",
                 "Compress the values that this member stores and sends to other members. Once compression has \
-                 started on any member, older releases cannot run in the cluster.",
+                 started on any member, releases before 0.2.0 cannot run in the cluster.",
             ),
             flag(
                 "nospace-alarm-clears",
@@ -474,7 +474,6 @@ pub const SECTIONS: &[Section] = &[
                 "-1",
                 "The --max-learners of a migration under version 0.1.0. Set it only if startup asks for it.",
             ),
-            unused("stay-awake", Bool, "true", "Has no effect. Accepted for compatibility with earlier releases."),
         ],
     },
     Section {

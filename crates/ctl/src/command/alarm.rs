@@ -1,10 +1,10 @@
 //! Implements `alarm list` and `alarm disarm`.
 
 use super::MAINTENANCE;
-use crate::cli::{Command, Invocation};
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Invocation};
 use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
 use cetera_proto::etcdserverpb::{AlarmMember, AlarmRequest};
 

@@ -1,10 +1,10 @@
 //! Implements `auth enable`, `auth disable` and `auth status`.
 
 use super::AUTHENTICATION;
-use crate::cli::{Command, Invocation, print};
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Invocation, print};
 use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,

@@ -5,9 +5,9 @@ mod memory;
 
 use super::progress::Progress;
 use super::{UTILITY, defrag};
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
-use crate::exit::{BAD_FEATURE, ERROR, Exit, INVALID_INPUT};
+use cetera_args::exit::{BAD_FEATURE, ERROR, Exit, INVALID_INPUT};
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_etcd::Client;
 use cetera_formats::{quote, shell_word};
 use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest};

@@ -1,9 +1,9 @@
 //! Implements `compaction`.
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
-use crate::exit::Exit;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::CompactionRequest;
 

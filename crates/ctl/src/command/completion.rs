@@ -1,9 +1,10 @@
 //! Implements `completion`. The scripts run `etcdctl __complete` with the words typed so far to get candidates for the
 //! last word.
 
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Invocation, completion_script, print};
+
 use super::UTILITY;
-use crate::cli::{Command, Invocation, completion_script, print};
-use crate::exit::Exit;
 
 pub(super) const COMMAND: Command = Command {
     usage: "completion [bash|zsh|fish|powershell]",

@@ -1,9 +1,9 @@
 //! Implements `defrag`.
 
 use super::MAINTENANCE;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
-use crate::exit::{ERROR, Exit};
+use cetera_args::exit::{ERROR, Exit};
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_formats::{format_duration, quote};
 use cetera_proto::etcdserverpb::DefragmentRequest;
 use std::time::{Duration, Instant};

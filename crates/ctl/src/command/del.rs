@@ -4,10 +4,10 @@ mod dry_run;
 mod in_parts;
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation};
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::DeleteRangeRequest;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Implements `downgrade validate`, `downgrade enable` and `downgrade cancel`.
 
 use super::MAINTENANCE;
-use crate::cli::{Command, Invocation};
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Invocation};
 use cetera_proto::etcdserverpb::DowngradeRequest;
 use cetera_proto::etcdserverpb::downgrade_request::DowngradeAction;
 

@@ -1,10 +1,10 @@
 //! Implements `du`, which reports storage usage by prefix.
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation};
 use crate::connect::Session;
-use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::Output;
+use cetera_args::exit::{BAD_FEATURE, Exit};
+use cetera_args::{Command, Flag, Invocation};
 use cetera_proto::ceterapb::{Folder, FoldersRequest};
 use std::cmp::Reverse;
 

@@ -4,12 +4,12 @@ mod draft;
 mod text;
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation, Values};
 use crate::connect::{Session, input_limit, rpc};
-use crate::exit::Exit;
 use crate::printer::Output;
 use crate::transfer::client::describe;
 use crate::transfer::quoted;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, Values};
 use cetera_proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{Compare, PutRequest, PutResponse, RequestOp, TxnRequest};

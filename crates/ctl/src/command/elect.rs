@@ -2,10 +2,10 @@
 
 use super::CONCURRENCY;
 use super::holder::{Holder, Subject};
-use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc, show};
-use crate::exit::Exit;
 use crate::printer::{Format, Output};
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation};
 use cetera_etcd::Client;
 use cetera_etcd::concurrency::{self, Election, is_waiter};
 use cetera_etcd::raw::RawWatcher;

@@ -1,10 +1,10 @@
 //! Implements `endpoint health`, `endpoint status` and `endpoint hashkv`.
 
 use super::{MAINTENANCE, alarm};
-use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, hint, rpc};
-use crate::exit::{ERROR, Exit};
 use crate::printer::{Health, Output};
+use cetera_args::exit::{ERROR, Exit};
+use cetera_args::{Command, Flag, Invocation};
 use cetera_etcd::{Client, Code};
 use cetera_formats::format_duration;
 use cetera_node::conditions::Condition;

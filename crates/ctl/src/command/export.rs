@@ -3,12 +3,12 @@
 mod output;
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation, bytes_text, warn_always};
 use crate::connect::{Session, read_environment, rpc};
-use crate::exit::Exit;
 use crate::printer::Format;
 use crate::transfer::client::{Bounded, describe, is_too_large};
 use crate::transfer::{is_json, keys, open_seekable, quoted};
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, bytes_text, warn_always};
 use cetera_bolt::file::{Database, ReadError};
 use cetera_bolt::snapshot::{Prefix, Unavailable, check_sum};
 use cetera_etcd::raw::Destination;

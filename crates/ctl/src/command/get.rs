@@ -1,10 +1,10 @@
 //! Implements `get`.
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
-use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::Output;
+use cetera_args::exit::{BAD_FEATURE, Exit};
+use cetera_args::{Command, Flag, Invocation};
 use cetera_proto::etcdserverpb::RangeRequest;
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 

@@ -1,7 +1,8 @@
 //! Implements `help`.
 
+use cetera_args::{Command, run_help};
+
 use super::UTILITY;
-use crate::cli::{Command, run_help};
 
 pub(super) const COMMAND: Command = Command {
     usage: "help [command]",

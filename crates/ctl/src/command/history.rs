@@ -3,11 +3,11 @@
 mod replay;
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation, warn_always};
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::{Listing, Object, Row, kv_fields, lease_text, printable};
 use crate::transfer::quoted;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, warn_always};
 use cetera_proto::mvccpb::KeyValue;
 use replay::Replay;
 use std::collections::VecDeque;

@@ -1,11 +1,11 @@
 //! Acquires, holds and releases a lock or a leadership for `lock` and `elect`, and explains its loss.
 
-use crate::cli::warn_always;
 use crate::connect::{Session, in_background, rpc, show};
-use crate::exit::Exit;
 use crate::job::signals::{Signals, exit_by};
 use crate::printer::Output;
 use bytes::Bytes;
+use cetera_args::exit::Exit;
+use cetera_args::warn_always;
 use cetera_etcd::{Error, LeaseLost, concurrency};
 use rustix::process::Signal;
 use std::time::Duration;

@@ -11,11 +11,11 @@ mod utf8;
 
 use super::KEY_VALUE;
 use super::signal::Stop;
-use crate::cli::{Command, Flag, Invocation, print, warn_always};
 use crate::connect::Session;
-use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
 use crate::transfer::client::Bounded;
 use crate::transfer::{is_json, open_seekable};
+use cetera_args::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
+use cetera_args::{Command, Flag, Invocation, print, warn_always};
 use input::Input;
 use load::Loader;
 use record::Encoding;

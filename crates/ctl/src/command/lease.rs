@@ -1,10 +1,10 @@
 //! Implements the `lease` subcommands.
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, in_background, rpc, show};
-use crate::exit::{BAD_CONNECTION, ERROR, Exit};
 use crate::printer::{Format, Output, lease_table};
+use cetera_args::exit::{BAD_CONNECTION, ERROR, Exit};
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_etcd::{Error, Header, LeaseLost, Renewal};
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::{

@@ -2,24 +2,23 @@
 
 use std::os::unix::ffi::OsStringExt as _;
 
+use cetera_args::exit::{BAD_FEATURE, Exit};
+use cetera_args::report::{json_line, note};
+use cetera_args::{Command, Flag, Invocation, print, warn};
 use cetera_formats::{Size, printable, report_line};
 use cetera_proto::ceterapb::{Limit, LimitListRequest, LimitRemoveRequest, LimitSetRequest, LimitUsage};
 use cetera_state::usage_limits::{CLEAR, validate_client};
 use serde_json::{Value, json};
 
 use super::MAINTENANCE;
-use crate::cli::report::{json_line, note};
-use crate::cli::{Command, Flag, Invocation, print, warn};
 use crate::connect::Session;
-use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::columns;
 
 const PREFIX: Flag = Flag::text("prefix", "", "The keys that the limit applies to");
 const CLIENT: Flag = Flag::text("client", "", "The user, certificate name or IP address that the limit applies to");
-const WITH_ALLOWANCE: &str = "Each existing key may still grow by up to 1KiB past a size limit. This ends rollback to \
-    releases without that allowance.";
+const WITH_ALLOWANCE: &str = "Each existing key may still grow by up to 1KiB past a size limit.";
 const WITHOUT_ALLOWANCE: &str = "existing keys cannot grow at all under a full prefix, which keeps Kubernetes from deleting \
-    pods. Set --bytes again once every member is upgraded and running; that ends rollback to older releases";
+    pods. Set --bytes again while every member is running";
 
 pub(super) const COMMAND: Command = Command {
     usage: "limit <subcommand>",
@@ -30,8 +29,7 @@ pub(super) const COMMAND: Command = Command {
     children: &[
         Command {
             long: "Sets limits on a prefix or a client. Values that are not given stay as they are, and \"none\" clears one.
-A client's limits apply on each member separately.
-Any limit ends rollback to releases before 0.2.0, and --bytes also ends rollback to 0.2.0.",
+A client's limits apply on each member separately.",
             example: "  cetera limit set --prefix /tenant-a/ --bytes 1GiB --keys 100000
   cetera limit set --client batch --writes-per-second 200 --watches 1000",
             flags: &[
@@ -95,7 +93,7 @@ fn open(invocation: &Invocation) -> Result<Session, Exit> {
 
 fn set(invocation: &Invocation) -> Result<(), Exit> {
     let subject_only = read_subject(invocation)?;
-    // An older server does not check this.
+    // The server checks this too, but its error cannot name the flag.
     let client = &subject_only.client;
     validate_client(client).map_err(|problem| Exit::bad_args(format!("--client: {problem}")))?;
     if client == "localhost" {
@@ -178,7 +176,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
     let lines = match session.format.is_simple() {
         true if response.limits.is_empty() => vec!["No limits are set.".to_owned()],
         true => lines(&response.limits),
-        false => return print(crate::cli::narrow_table_text(&TITLES, &rows(&response.limits)).as_bytes()),
+        false => return print(cetera_args::narrow_table_text(&TITLES, &rows(&response.limits)).as_bytes()),
     };
     print((lines.join("\n") + "\n").as_bytes())
 }

@@ -2,11 +2,11 @@
 
 use super::CONCURRENCY;
 use super::holder::{Holder, Loss, Subject, Unreleased};
-use crate::cli::{Command, Flag, Invocation, Values, warn_always};
 use crate::connect::{Session, rpc};
-use crate::exit::{ERROR, Exit};
 use crate::job::signals::exit_by;
 use crate::job::{self, Job, exit_text};
+use cetera_args::exit::{ERROR, Exit};
+use cetera_args::{Command, Flag, Invocation, Values, warn_always};
 use cetera_etcd::concurrency::{self, Guard, Mutex};
 use rustix::process::Signal;
 use std::ffi::OsString;

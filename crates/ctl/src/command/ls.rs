@@ -2,14 +2,14 @@
 
 use super::KEY_VALUE;
 use super::get::is_serializable;
-use crate::cli::{Command, Flag, Invocation, Values, warn_always};
 use crate::connect::{Session, rpc};
-use crate::exit::Exit;
 use crate::printer::{Listing, Object, Row, printable};
 use crate::transfer::client::{Bounded, describe};
 use crate::transfer::quoted;
 use crate::walk::{Folders, Walk};
 use bytes::Bytes;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, Values, warn_always};
 use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::RangeRequest;
 

@@ -4,9 +4,9 @@
 //! transaction at the destination, or several if it exceeds `--max-txn-ops`.
 
 use super::UTILITY;
-use crate::cli::{Command, Flag, Invocation, Values, print};
 use crate::connect::{Session, hint, rpc, tls, unreachable, user_and_password};
-use crate::exit::Exit;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, Values, print};
 use cetera_etcd::raw::RawWatcher;
 use cetera_etcd::{Client, Delete, Op, Put};
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -209,7 +209,7 @@ mod tests {
 
     fn mirror(args: &[&str]) -> Result<Mirror, Exit> {
         let args = args.iter().map(|arg| arg.as_bytes().to_vec()).collect();
-        let call = crate::cli::parse_line(&MAKE_MIRROR, args).map_err(Exit::bad_args)?;
+        let call = cetera_args::parse_line(&MAKE_MIRROR, args).map_err(Exit::bad_args)?;
         let client = || Client::new("127.0.0.1:1").expect("a client");
         Mirror::new(client(), client(), None, &call.flags)
     }
@@ -229,7 +229,7 @@ mod tests {
             assert_eq!(mirror(args).expect("good flags").renamed(key.as_bytes()), renamed.as_bytes(), "{args:?}");
         }
         let both = mirror(&["--dest-prefix=c", "--no-dest-prefix", "d"]).err().expect("refused");
-        assert_eq!(both.code, crate::exit::BAD_ARGS);
+        assert_eq!(both.code, cetera_args::exit::BAD_ARGS);
     }
 
     #[test]

@@ -4,10 +4,10 @@ mod shrink;
 
 use super::MAINTENANCE;
 use super::get::is_serializable;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_formats as go;
 use cetera_formats::check_peer_urls;
 use cetera_proto::etcdserverpb::{

@@ -1,10 +1,10 @@
 //! Implements `move-leader`.
 
 use super::MAINTENANCE;
-use crate::cli::{Command, Invocation};
 use crate::connect::{Session, hint};
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Invocation};
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 

@@ -1,8 +1,9 @@
 //! Implements `options`.
 
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Invocation, options, print};
+
 use super::UTILITY;
-use crate::cli::{Command, Invocation, options, print};
-use crate::exit::Exit;
 
 pub(super) const COMMAND: Command = Command::new("options", "Show the global command-line flags", run).group(UTILITY);
 

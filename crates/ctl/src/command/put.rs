@@ -3,11 +3,11 @@
 mod ttl;
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, input_limit};
-use crate::exit::Exit;
 use crate::input;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation};
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::PutRequest;
 use std::io::{ErrorKind, stdin};

@@ -1,10 +1,10 @@
 //! Implements the `role` subcommands.
 
 use super::AUTHENTICATION;
-use crate::cli::{Command, Flag, Invocation};
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation};
 use cetera_etcd::prefix_end;
 use cetera_proto::authpb::Permission;
 use cetera_proto::authpb::permission::Type;
@@ -131,7 +131,7 @@ fn range(invocation: &Invocation, first: usize) -> Result<(Vec<u8>, Vec<u8>), Ex
     let (key, end) = (invocation.args[first].clone(), invocation.args.get(first + 1));
     let both = || Exit::bad_args("--from-key and --prefix flags are mutually exclusive");
     if let Some(end) = end.filter(|end| key.is_empty() && !end.is_empty()) {
-        crate::cli::warn_ignored(std::slice::from_ref(end), "a range cannot start at the empty key");
+        cetera_args::warn_ignored(std::slice::from_ref(end), "a range cannot start at the empty key");
     }
     match end {
         _ if key.is_empty() && prefix && from_key => Err(both()),
@@ -158,7 +158,7 @@ mod tests {
     fn of(words: &[&str]) -> Result<(String, String), Exit> {
         let words = words.iter().map(|word| word.as_bytes().to_vec()).collect();
         let grant = ROLE.children.iter().find(|command| command.name() == "grant-permission").expect("a command");
-        let call = crate::cli::parse_line(grant, words).map_err(Exit::bad_args)?;
+        let call = cetera_args::parse_line(grant, words).map_err(Exit::bad_args)?;
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
         range(&call, 0).map(|(key, end)| (text(key), text(end)))
     }
@@ -177,7 +177,7 @@ mod tests {
             assert_eq!(of(words), Ok((key.to_string(), end.to_string())), "{words:?}");
         }
         for words in [&["a", "b", "--prefix"][..], &["a", "b", "--from-key"], &["a", "--prefix", "--from-key"]] {
-            assert_eq!(of(words).map_err(|exit| exit.code), Err(crate::exit::BAD_ARGS), "{words:?}");
+            assert_eq!(of(words).map_err(|exit| exit.code), Err(cetera_args::exit::BAD_ARGS), "{words:?}");
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use super::MAINTENANCE;
 use super::progress::Progress;
-use crate::cli::{Command, Invocation, print};
 use crate::connect::{Session, hint, rpc};
-use crate::exit::{Exit, INTERRUPTED};
 use crate::printer::bytes_text;
+use cetera_args::exit::{Exit, INTERRUPTED};
 use cetera_args::log;
+use cetera_args::{Command, Invocation, print};
 use cetera_etcd::raw::{Destination, Status};
 use cetera_formats::{format_duration, json_string};
 use std::ffi::OsStr;

@@ -6,6 +6,9 @@ mod text;
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
+use cetera_args::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
+use cetera_args::report::json_line;
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_etcd::Code;
 use cetera_formats::redact;
 use cetera_node::conditions::{Condition, Severity};
@@ -15,10 +18,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::MAINTENANCE;
-use crate::cli::report::json_line;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, hint, http, rpc};
-use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 
 pub(super) const COMMAND: Command = Command {
     long: "Explains whether the cluster is healthy, how many failures it can survive, and what to do about a problem.
@@ -35,6 +35,7 @@ Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint rep
 const RETRY: Duration = Duration::from_millis(500);
 const NO_PREFIX: &str = "To see the responsible prefix, run this command as root against a client port.";
 const OTHER_CLUSTER: &str = "it is in the member list, but runs a different cluster; run `cetera status` against it";
+const TOO_OLD: &str = "it runs Cetera 0.2.0 or older; use `cetera status` of 0.3.0, and upgrade to 0.3.0 first";
 
 /// The reason that an endpoint gave no status.
 #[derive(Debug)]
@@ -88,22 +89,24 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if passes(&status) { Ok(()) } else { Err(Exit::silent(1)) }
 }
 
-/// An older release gives no severities, so any of its details may be a warning.
+fn findings(status: &Value) -> impl Iterator<Item = &Value> {
+    status["findings"].as_array().into_iter().flatten()
+}
+
 fn has_warning(status: &Value) -> bool {
-    let findings = status["findings"].as_array().or(status["details"].as_array());
-    findings.into_iter().flatten().any(|finding| finding["severity"] != Severity::Notice.name())
+    findings(status).any(|finding| finding["severity"] != Severity::Notice.name())
 }
 
 /// Adds a notice at the end, or a warning before the notices.
 fn add(status: &mut Value, condition: Condition, text: String) {
     let severity = condition.row().severity;
-    let mut at = usize::MAX;
-    if let Some(findings) = status.get_mut("findings").and_then(Value::as_array_mut) {
-        at = findings.partition_point(|it| severity == Severity::Notice || it["severity"] != Severity::Notice.name());
-        findings.insert(at, json!({"code": condition.code(), "severity": severity.name(), "text": text}));
-    }
-    if let Some(details) = status["details"].as_array_mut() {
-        details.insert(at.min(details.len()), text.into());
+    let precedes = |it: &&Value| severity == Severity::Notice || it["severity"] != Severity::Notice.name();
+    let at = findings(status).take_while(precedes).count();
+    let finding = json!({"code": condition.code(), "severity": severity.name(), "text": text});
+    for (name, item) in [("findings", finding), ("details", text.into())] {
+        if let Some(list) = status[name].as_array_mut() {
+            list.insert(at.min(list.len()), item);
+        }
     }
 }
 
@@ -120,7 +123,7 @@ async fn find(session: &Session) -> Result<Value, String> {
         status = ask(session, &urls, list.header.map(|header| header.cluster_id), &mut errors).await.0;
     }
     let hint = match lacks_page {
-        true => "gRPC proxies, etcd and older releases have no such report, so name a member or use `endpoint health`",
+        true => "gRPC proxies and etcd have no such report, so name a Cetera member or use `endpoint health`",
         false => "check that a member is running, and that --endpoints has its scheme and its HTTP or metrics port",
     };
     status.ok_or_else(|| format!("no endpoint reported the cluster's status; {hint}\n  {}", errors.join("\n  ")))
@@ -147,17 +150,26 @@ async fn ask(
                 cluster_id: identify(session, endpoint).await?,
             });
         }
-        let status = serde_json::from_slice::<Value>(&page.map_err(|error| error.to_string())?).unwrap_or_default();
+        let status = parse(&page.map_err(|error| error.to_string())?)?;
         if cluster_id_of(&status).zip(expected_id).is_some_and(|(id, expected)| id != format!("{expected:x}")) {
             return Err(OTHER_CLUSTER.to_owned().into());
         }
-        if status["summary"].is_string() { Ok(status) } else { Err("the response is not a status".to_owned().into()) }
+        Ok(status)
     };
     let responses: Vec<_> = endpoints.iter().zip(join_all(endpoints.iter().map(get)).await).collect();
     errors.extend(
         responses.iter().filter_map(|(endpoint, it)| Some(format!("{endpoint}: {}", it.as_ref().err()?.message))),
     );
     (combine(&responses), responses.iter().any(|(_, it)| it.as_ref().is_err_and(|failure| failure.lacks_page)))
+}
+
+fn parse(page: &[u8]) -> Result<Value, String> {
+    let status = serde_json::from_slice::<Value>(page).unwrap_or_default();
+    match (status["summary"].is_string(), status["findings"].is_array()) {
+        (true, true) => Ok(status),
+        (true, false) => Err(TOO_OLD.to_owned()),
+        (false, _) => Err("the response is not a status".to_owned()),
+    }
 }
 
 fn cluster_id_of(status: &Value) -> Option<&str> {
@@ -185,19 +197,12 @@ async fn identify(session: &Session, endpoint: &str) -> Result<Option<String>, S
 /// only if every endpoint says so of the same cluster.
 fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
     let reports = responses.iter().filter_map(|(endpoint, response)| Some((endpoint, response.as_ref().ok()?)));
-    // An older release sees a quorum even if the disks hang.
-    let knows_of_hang = |it: &Value| {
-        let mut codes = it["findings"].as_array().into_iter().flatten().filter_map(|finding| finding["code"].as_str());
-        codes.any(|code| matches!(Condition::of_code(code), Some(Condition::DiskHung | Condition::OlderProblem)))
-    };
-    let distrusts_older = reports.clone().any(|(_, it)| knows_of_hang(it));
     let (first, chosen) = reports.min_by_key(|(_, it)| {
-        let is_older = it["findings"].is_null();
         // Without a quorum, the best advice comes from the endpoint that has compared the most copies.
         let members = it["members"].as_array().into_iter().flatten();
         let copies = members.filter(|member| !member["revision"].is_null()).count();
         let outage = (it["quorum"] != true).then_some((Reverse(copies), it["cluster"].is_null()));
-        (is_older && distrusts_older, outage.is_some(), it["healthy"] == true, is_older, outage)
+        (outage.is_some(), it["healthy"] == true, outage)
     })?;
     let is_other =
         |it: &Value| it["cluster"].is_string() && chosen["cluster"].is_string() && it["cluster"] != chosen["cluster"];
@@ -212,7 +217,7 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
         Err(error) if error.cluster_id.as_ref().zip(cluster_id).is_some_and(|(other, own)| other != own) => {
             Some(format!("{endpoint} and {first} belong to different clusters. Correct --endpoints."))
         }
-        // etcd members, older releases and proxies have no such page.
+        // etcd members and proxies have no such page.
         Err(error) if error.lacks_page || chosen["healthy"] != true => None,
         Err(error) => Some(format!("{endpoint} did not report its status: {}.", error.message)),
     });
@@ -222,8 +227,7 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
         status["summary"] = format!("The endpoints do not agree. The cluster at {first} reports no problem.").into();
     }
     let count = |status: &Value| {
-        let findings = status["findings"].as_array().into_iter().flatten();
-        Severity::count_warnings(findings.filter(|it| it["severity"] == Severity::Warning.name()).count())
+        Severity::count_warnings(findings(status).filter(|it| it["severity"] == Severity::Warning.name()).count())
     };
     let verdict = status["summary"].as_str().unwrap_or_default();
     let verdict = verdict.strip_suffix(&count(&status)).unwrap_or(verdict).to_owned();
@@ -235,6 +239,13 @@ fn combine(responses: &[(&String, Result<Value, Failure>)]) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_status_without_findings_is_refused() {
+        assert!(parse(br#"{"summary": "", "details": [], "findings": []}"#).is_ok());
+        assert_eq!(parse(br#"{"summary": "", "details": []}"#), Err(TOO_OLD.to_owned()));
+        assert_eq!(parse(b"<html>"), Err("the response is not a status".to_owned()));
+    }
 
     #[test]
     fn the_endpoint_that_compared_the_most_copies_describes_an_outage() {

@@ -5,6 +5,9 @@ mod keyboard;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use cetera_args::exit::{BAD_FEATURE, Exit};
+use cetera_args::report::json_line;
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_formats::{printable, report_line};
 use cetera_proto::ceterapb::top_request::Order;
 use cetera_proto::ceterapb::{Activity, Ranking, RankingRow, TopRequest, TopResponse};
@@ -12,10 +15,7 @@ use serde_json::{Value, json};
 
 use self::keyboard::Keyboard;
 use super::{MAINTENANCE, limit};
-use crate::cli::report::json_line;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
-use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::columns::{self, size};
 
 pub(super) const COMMAND: Command = Command {

@@ -5,10 +5,10 @@ mod sections;
 
 use super::{KEY_VALUE, del, get, put};
 use crate::argify::argify;
-use crate::cli::{Command, Flag, Invocation, parse_line, print};
 use crate::connect::{Session, input_limit};
-use crate::exit::{Exit, INVALID_INPUT};
 use crate::printer::Output;
+use cetera_args::exit::{Exit, INVALID_INPUT};
+use cetera_args::{Command, Flag, Invocation, parse_line, print};
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};
 use sections::Sections;

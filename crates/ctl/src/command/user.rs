@@ -1,11 +1,11 @@
 //! Implements the `user` subcommands.
 
 use super::AUTHENTICATION;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::Output;
 use crate::prompt;
+use cetera_args::exit::Exit;
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_proto::authpb::UserAddOptions;
 use cetera_proto::etcdserverpb::{
     AuthRoleGetRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest, AuthUserGetRequest,

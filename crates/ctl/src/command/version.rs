@@ -1,8 +1,9 @@
 //! Implements `version`.
 
+use cetera_args::exit::Exit;
+use cetera_args::{API_VERSION, Command, Invocation, VERSION, print};
+
 use super::UTILITY;
-use crate::cli::{API_VERSION, Command, Invocation, VERSION, print};
-use crate::exit::Exit;
 
 pub(super) const COMMAND: Command = Command::new("version", "Prints the version of etcdctl", run).group(UTILITY);
 

@@ -6,13 +6,13 @@ mod words;
 
 use super::KEY_VALUE;
 use crate::argify::argify;
-use crate::cli::report::note;
-use crate::cli::{Command, Flag, Invocation, Values, parse_line, warn_ignored};
 use crate::connect::{Session, hint, rpc, unreachable};
-use crate::exit::{Exit, INTERRUPTED, INVALID_INPUT};
 use crate::input;
 use crate::job::signals::{Signals, exit_by};
 use crate::program::is_cetera;
+use cetera_args::exit::{Exit, INTERRUPTED, INVALID_INPUT};
+use cetera_args::report::note;
+use cetera_args::{Command, Flag, Invocation, Values, parse_line, warn_ignored};
 use cetera_etcd::raw::RawWatcher;
 use cetera_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest};
 use handler::Handler;

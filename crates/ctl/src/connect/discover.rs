@@ -1,9 +1,8 @@
 //! Discovers endpoints through DNS SRV records.
 
+use cetera_args::Values;
+use cetera_args::exit::Exit;
 use cetera_discovery::srv::{Names, Service};
-
-use crate::cli::Values;
-use crate::exit::Exit;
 
 /// Returns the endpoints of `--discovery-srv`, without plaintext ones if `--insecure-discovery=false`. If the result is
 /// empty, the caller uses `--endpoints`.

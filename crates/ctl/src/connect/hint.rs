@@ -12,14 +12,14 @@ mod target;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use cetera_args::Invocation;
+use cetera_args::exit::{Exit, READER_GONE};
+use cetera_args::report::note;
 use cetera_etcd::raw::Status;
 use tokio::runtime::Builder;
 
 pub(crate) use self::target::Target;
 use super::{Config, rpc};
-use crate::cli::Invocation;
-use crate::cli::report::note;
-use crate::exit::{Exit, READER_GONE};
 use crate::program::is_cetera;
 
 /// Covers the requests that fail while a command cleans up after its first failure.

@@ -3,8 +3,8 @@
 //! The commands bypass the client's typed API because the output formats print every field of the wire messages.
 
 use super::{hint, unreachable};
-use crate::exit::Exit;
 use bytes::Bytes;
+use cetera_args::exit::Exit;
 use cetera_args::log;
 use cetera_etcd::raw::{RawWatcher, RetryPolicy, Status, is_read_only};
 use cetera_etcd::{Client, Code, FailedAttempt, prefix_end};

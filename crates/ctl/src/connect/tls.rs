@@ -1,7 +1,7 @@
 //! Builds the TLS settings from the flags.
 
-use crate::cli::Values;
-use crate::exit::Exit;
+use cetera_args::Values;
+use cetera_args::exit::Exit;
 use cetera_etcd::Tls;
 
 /// Reads the global TLS flags. With `--insecure-discovery=false`, DNS is not trusted, so server certificates must be

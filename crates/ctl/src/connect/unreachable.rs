@@ -23,11 +23,11 @@ pub(crate) async fn warn_while_trying(client: &Client, timeout: Duration, target
     if error.0.unreachable {
         // An earlier failure is permanent, so the command ends with the same error.
         if started.elapsed() >= timeout {
-            crate::cli::warn(format_args!("{error} (still trying)"));
+            cetera_args::warn(format_args!("{error} (still trying)"));
             hint::print(&error.0, &target).await;
         }
     } else if matches!(error.0.code, Code::DeadlineExceeded | Code::Unavailable) {
-        crate::cli::warn(format_args!("no response from {} yet (still trying)", target.endpoints.join(", ")));
+        cetera_args::warn(format_args!("no response from {} yet (still trying)", target.endpoints.join(", ")));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::processes::{leads_session, own_group};
 use super::witness::Witness;
-use crate::exit::Exit;
+use cetera_args::exit::Exit;
 use rustix::process::Signal;
 use rustix::termios::tcgetpgrp;
 use std::io;

@@ -3,7 +3,7 @@
 use super::json::message;
 use super::json::writer::{Object, object};
 use super::{Format, table};
-use crate::exit::{BAD_FEATURE, Exit};
+use cetera_args::exit::{BAD_FEATURE, Exit};
 use cetera_proto::etcdserverpb::ResponseHeader;
 use std::io::{BufWriter, Stdout, Write as _};
 

@@ -19,16 +19,16 @@ pub(super) fn text(output: &Output<'_>, hex: bool) -> Option<Vec<u8>> {
         Output::HashKv(list) => hash_rows(list),
         Output::Space(r) => {
             let rows: Vec<_> = space::rows(r, hex).collect();
-            return Some(crate::cli::narrow_table_text(&space::TITLES, &rows).into_bytes());
+            return Some(cetera_args::narrow_table_text(&space::TITLES, &rows).into_bytes());
         }
         _ => return None,
     };
-    Some(crate::cli::table_text(&titles, &rows).into_bytes())
+    Some(cetera_args::table_text(&titles, &rows).into_bytes())
 }
 
 /// Draws a table that contains keys or values.
 pub(super) fn of_text(titles: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Vec<u8> {
-    crate::cli::left_table_text(titles, &rows.collect::<Vec<_>>()).into_bytes()
+    cetera_args::left_table_text(titles, &rows.collect::<Vec<_>>()).into_bytes()
 }
 
 pub(crate) fn pair_cells(pair: &KeyValue, hex: bool) -> Vec<String> {
@@ -46,5 +46,5 @@ pub(crate) fn leases(leases: &[(LeaseTimeToLiveResponse, Option<usize>)]) -> Str
         let keys = keys.map_or_else(|| "-".to_owned(), |count| count.to_string());
         vec![lease_text(lease.id), format!("{}s", lease.granted_ttl), format!("{}s", lease.ttl), keys]
     });
-    crate::cli::table_text(&["ID", "granted TTL", "remaining", "keys"], &rows.collect::<Vec<_>>())
+    cetera_args::table_text(&["ID", "granted TTL", "remaining", "keys"], &rows.collect::<Vec<_>>())
 }

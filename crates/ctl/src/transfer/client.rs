@@ -4,7 +4,7 @@
 //! is buffered, and the caller asks again for fewer keys.
 
 use crate::connect::{Config, Session, rpc, unreachable};
-use crate::exit::Exit;
+use cetera_args::exit::Exit;
 use cetera_etcd::{Client, ClientBuilder, Code};
 
 /// The largest response for several keys. It bounds the client's memory.

@@ -76,7 +76,7 @@ impl Probe {
             (outcome, _) => outcome,
         };
         probe.implementation = match &report {
-            // Earlier releases of Cetera lack the service too.
+            // Cetera 0.1.0a and 0.1.0b lack the service too, and must not be reported as etcd.
             Err(error) if error.code == Code::Unimplemented || error.reason() == Cause::NotSupportedForLearner => {
                 let is_cetera = probe.json(session, "/cetera/state").await["state_hash"].is_string();
                 Some(if is_cetera { Implementation::Cetera } else { Implementation::Etcd })

@@ -13,7 +13,7 @@ use cetera_proto::services::Method;
 use http::HeaderMap;
 use tokio::time::{Instant, timeout_at};
 
-/// The timeout for a member is truncated to milliseconds, and older members also truncate their clocks.
+/// The timeout for a member is truncated to milliseconds. The second millisecond is a margin.
 const READ_GRACE_MS: u64 = 2;
 
 pub(super) struct Deadline {

@@ -133,10 +133,6 @@ impl Target {
         changes.lock(&data_dir)?;
         // Another restore may have finished in between.
         self.check()?;
-        // Earlier releases worked next to the data directory, and an interrupted restore left its files there.
-        let mut sibling = data_dir.clone().into_os_string();
-        sibling.push(RESTORE_DIR);
-        let _ = fs::remove_dir_all(sibling);
 
         let is_separate = wal_dir != data_dir.join(WAL) || wal_dir.exists();
         if is_separate {

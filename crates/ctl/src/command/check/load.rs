@@ -3,7 +3,7 @@
 use crate::command::progress::Progress;
 use crate::command::signal::Stop;
 use crate::connect::rpc;
-use crate::exit::Exit;
+use cetera_args::exit::Exit;
 use cetera_etcd::Client;
 use cetera_proto::etcdserverpb::PutRequest;
 use std::collections::BTreeMap;

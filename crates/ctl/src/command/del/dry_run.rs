@@ -1,12 +1,12 @@
 //! Implements `del --dry-run`, which only reads the range.
 
-use crate::cli::print;
 use crate::connect::Session;
-use crate::exit::Exit;
 use crate::printer::{Listing, Object, PAIR_TITLES, Row, kv_fields, pair_cells, printable};
 use crate::transfer::client::{Bounded, describe};
 use crate::transfer::keys;
 use crate::walk::Walk;
+use cetera_args::exit::Exit;
+use cetera_args::print;
 use cetera_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use cetera_proto::mvccpb::KeyValue;
 use std::io::Write as _;

@@ -3,12 +3,12 @@
 //! The command halves a part that the server refuses, and compacts once not even one key fits. A compaction keeps the
 //! tombstones of its own revision, so the last part is always a single key.
 
-use crate::cli::warn;
 use crate::connect::{Session, rpc};
-use crate::exit::Exit;
 use crate::transfer::client::{Bounded, describe, is_too_large};
 use crate::transfer::{Ticker, keys};
 use bytes::Bytes;
+use cetera_args::exit::Exit;
+use cetera_args::warn;
 use cetera_etcd::Code;
 use cetera_proto::cause::Cause;
 use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, RangeRequest};

@@ -1,9 +1,9 @@
 //! Holds a value in a private file, and runs the user's editor on it.
 
 use super::text::BYTE_ORDER_MARK;
-use crate::exit::Exit;
 use crate::input::read_all;
 use crate::job::exit_text;
+use cetera_args::exit::Exit;
 use std::ffi::OsString;
 use std::fs::{File, Permissions};
 use std::io::{self, Write as _};

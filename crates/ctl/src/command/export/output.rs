@@ -1,7 +1,7 @@
 //! Writes an export to stdout, a pipe or a file. A file appears under its name only when it is complete and durable.
 
-use crate::exit::Exit;
 use crate::transfer::{Ticker, line};
+use cetera_args::exit::Exit;
 use cetera_etcd::raw::Destination;
 use cetera_proto::mvccpb::KeyValue;
 use std::fs::File;

@@ -3,11 +3,11 @@
 //! Only a watch reveals deletions, but it does not say when it has reached the present. The replay of an existing key
 //! ends at its last change. That of a missing key ends at a progress notification.
 
-use crate::cli::warn_always;
 use crate::connect::{Session, rpc};
-use crate::exit::Exit;
 use crate::transfer::client::describe;
 use bytes::Bytes;
+use cetera_args::exit::Exit;
+use cetera_args::warn_always;
 use cetera_etcd::raw::RawWatcher;
 use cetera_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest};
 use cetera_proto::mvccpb::KeyValue;

@@ -2,6 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use cetera_args::exit::Exit;
+use cetera_args::report::note;
+use cetera_args::{Command, Flag, Invocation, print};
 use cetera_etcd::Client;
 use cetera_formats::{printable, quote};
 use cetera_node::conditions::{Condition, Conditions};
@@ -11,10 +14,7 @@ use cetera_proto::etcdserverpb::{
 };
 use cetera_rng::member_id::is_replica_id;
 
-use crate::cli::report::note;
-use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
-use crate::exit::Exit;
 
 pub(super) const COMMAND: Command = Command {
     long: "Removes every member that --keep does not name, after moving leadership to one that it names.
@@ -149,8 +149,7 @@ fn check_reliable(member: &Member, conditions: Conditions) -> Result<(), Failure
     Err(Failure::Temporary(format!("{} is not healthy. {}", name(member), text.replace("NAME", "It"))))
 }
 
-/// Checks that the followers in `kept` sync an entry after `index`. An idle member does not know that its disk hangs,
-/// and an older release does not report it.
+/// Checks that the followers in `kept` sync an entry after `index`. An idle member does not know that its disk hangs.
 async fn check_disks(session: &Session, leader: &Client, index: u64, kept: &[&Member]) -> Result<(), Failure> {
     // Listing the alarms appends an entry, and changes nothing.
     rpc::call(leader, &AlarmRequest::default()).await?;

@@ -1,9 +1,9 @@
 //! Implements `put --ttl`, which attaches the key to a new lease.
 
-use crate::cli::Values;
 use crate::connect::{Session, rpc};
-use crate::exit::Exit;
 use crate::printer::Output;
+use cetera_args::Values;
+use cetera_args::exit::Exit;
 use cetera_etcd::Code;
 use cetera_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest, PutResponse,

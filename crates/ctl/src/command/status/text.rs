@@ -1,9 +1,9 @@
 //! Formats a status for the terminal. Members choose their names, so control characters are escaped.
 
+use cetera_args::report::bytes;
 use cetera_formats::report_line;
 use serde_json::Value;
 
-use crate::cli::report::bytes;
 use crate::printer::columns;
 
 /// Returns the verdict, the findings, a line per member, the space, the backup and the round trips.

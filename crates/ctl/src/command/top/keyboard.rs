@@ -3,11 +3,11 @@
 use std::io::{self, stdin};
 use std::time::Duration;
 
+use cetera_args::exit::Exit;
 use rustix::process::getpgrp;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::exit::Exit;
 use crate::job::signals::{Signals, exit_by};
 
 /// Polling also notices a move to the foreground, for which a running job gets no signal.

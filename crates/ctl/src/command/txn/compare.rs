@@ -1,7 +1,7 @@
 //! Parses a transaction comparison: `target("key") op "value"`.
 
-use crate::cli::warn_ignored;
-use crate::exit::{Exit, INVALID_INPUT};
+use cetera_args::exit::{Exit, INVALID_INPUT};
+use cetera_args::warn_ignored;
 use cetera_formats::{parse_int, quote, scan_quoted};
 use cetera_proto::etcdserverpb::Compare;
 use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};

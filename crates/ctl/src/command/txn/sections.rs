@@ -1,7 +1,8 @@
 //! Reads the three sections of a transaction from standard input.
 
-use crate::cli::warn_ignored;
-use crate::exit::{Exit, INVALID_INPUT};
+use cetera_args::exit::{Exit, INVALID_INPUT};
+use cetera_args::warn_ignored;
+
 use crate::input::read_line;
 use std::io::{BufRead as _, BufReader, IsTerminal as _, StdinLock, stdin};
 

@@ -2,8 +2,8 @@
 //!
 //! A watch that stopped reading would have to catch up from the server's history, which a compaction can remove.
 
-use crate::cli::warn_always;
 use crate::connect::rpc;
+use cetera_args::warn_always;
 use cetera_etcd::raw::RawWatcher;
 use cetera_proto::etcdserverpb::WatchResponse;
 use prost::Message as _;

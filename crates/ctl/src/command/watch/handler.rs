@@ -1,13 +1,13 @@
 //! Prints the responses of a watch, and runs its command for each change.
 
 use super::backlog::{Backlog, End};
-use crate::cli::print;
-use crate::cli::report::note;
 use crate::connect::{in_background, rpc, show};
-use crate::exit::{ERROR, Exit, INTERRUPTED};
 use crate::job::signals::Signals;
 use crate::job::{Job, exit_text};
 use crate::printer::{Format, Output};
+use cetera_args::exit::{ERROR, Exit, INTERRUPTED};
+use cetera_args::print;
+use cetera_args::report::note;
 use cetera_formats::quote;
 use cetera_proto::etcdserverpb::WatchResponse;
 use cetera_proto::mvccpb::Event;

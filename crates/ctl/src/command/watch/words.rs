@@ -1,7 +1,7 @@
 //! Splits the arguments of `watch` into the key range and the command after `--`. The key range may come from the
 //! environment instead (contract T-2).
 
-use crate::exit::Exit;
+use cetera_args::exit::Exit;
 use cetera_formats::quote;
 use std::os::unix::ffi::OsStringExt;
 

@@ -1,8 +1,8 @@
 //! Describes the cluster that a request went to, and writes commands that reach the same cluster.
 
+use cetera_args::{Invocation, Kind};
 use cetera_formats::shell_word;
 
-use crate::cli::{Invocation, Kind};
 use crate::connect::Config;
 use crate::program::as_typed;
 
