@@ -9,11 +9,10 @@ import (
 	"testing"
 )
 
-// TestEarlier upgrades releases of the chart at c906508c. That chart does not make the members follow their StatefulSet.
+// TestEarlier upgrades a release of chart 0.1.0 through the previous chart, and rolls back to that one.
 func TestEarlier(t *testing.T) {
 	r := newRelease(t)
-	earlier := os.Getenv("EARLIER_CHART")
-	r.helm("install", "cetera", earlier, image, "--set=config.max-txn-ops=77")
+	r.helm("install", "cetera", os.Getenv("EARLIER_CHART"), image, "--set=config.max-txn-ops=77")
 	l := startLoad(r)
 	secret := func() string { return r.kubectl("get", "secret/cetera-peer-tls", "--output=jsonpath={.data}") }
 	before, members := secret(), r.memberList()
@@ -28,13 +27,14 @@ func TestEarlier(t *testing.T) {
 		r.awaitOutput("77", "exec", "cetera-0", "--", "printenv", "ETCD_MAX_TXN_OPS")
 	}
 	r.scenario("upgrade", func(r release) {
-		r.mustFail(r.set("tls.peer.existingSecret=other"), "cannot change their peer CA")
+		r.mustFail(r.set("replicaCount=3"), "to 0.3.0 first")
+		keeps(r, "upgrade to the previous chart", "upgrade", "cetera", os.Getenv("PREVIOUS_CHART"), "--reuse-values")
 		keeps(r, "upgrade the chart", "upgrade", "cetera", chart, "--reuse-values")
 		keeps(r, "upgrade again", "upgrade", "cetera", chart, "--reuse-values")
 		l.scale(r, 2, 3)
 		members = r.memberList()
 	})
-	r.scenario("rollback", func(r release) { keeps(r, "roll back the chart", "rollback", "cetera", "1") })
+	r.scenario("rollback", func(r release) { keeps(r, "roll back the chart", "rollback", "cetera", "2") })
 }
 
 func TestAliases(t *testing.T) {
@@ -58,15 +58,17 @@ func TestAliases(t *testing.T) {
 	r.scenario("one", func(r release) {
 		r.helm("install", "one", parent(os.Getenv("EARLIER_CHART"), "", "etcd"))
 		r.kubectl(exec("one-cetera-0", "put", "key", "kept")...)
-		for range 2 {
-			r.helm("upgrade", "one", parent(chart, "", "etcd"), "--wait")
+		for _, next := range []string{os.Getenv("PREVIOUS_CHART"), chart, chart} {
+			r.helm("upgrade", "one", parent(next, "", "etcd"), "--wait")
 			r.awaitOutput("kept", exec("one-cetera-0", "--endpoints=one-cetera:2379", "get", "key")...)
 		}
 	})
 	r.scenario("two", func(r release) {
 		r.helm("install", "two", parent(os.Getenv("EARLIER_CHART"), "fullnameOverride: ALIAS", "config", "locks"))
 		r.kubectl(exec("config-0", "put", "key", "kept")...)
-		r.helm("upgrade", "two", parent(chart, "fullnameOverride: ALIAS", "config", "locks"), "--wait")
+		for _, next := range []string{os.Getenv("PREVIOUS_CHART"), chart} {
+			r.helm("upgrade", "two", parent(next, "fullnameOverride: ALIAS", "config", "locks"), "--wait")
+		}
 		r.awaitOutput("<config-0>", "get", "endpointslices", "--selector=kubernetes.io/service-name=config",
 			"--output=jsonpath=<{.items[*].endpoints[*].targetRef.name}>")
 		r.awaitOutput("kept", exec("locks-0", "--endpoints=config:2379", "get", "key")...)

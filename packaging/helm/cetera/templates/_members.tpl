@@ -51,22 +51,18 @@ cluster must not depend on this.
       {{- $others = append $others (dict "name" .metadata.name "selector" $selector "alias" $alias "chart" $chart "isInRelease" $isInRelease) }}
     {{- end }}
   {{- end }}
-  {{- $data := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") | dig "data" dict }}
-  {{- $marker := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-bootstrapped") }}
+  {{- $record := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
+  {{- $data := dig "data" dict $record }}
   {{- $pod := lookup "v1" "Pod" .Release.Namespace (print $name "-0") }}
   {{- $list := $data.ETCD_INITIAL_CLUSTER | default "" }}
   {{- $live := dict "connected" (not (empty $sets)) "others" $others "initialCluster" $list }}
   {{- $_ := set $live "selector" (dig "spec" "selector" "matchLabels" dict $set) }}
-  {{- /* A rollback to an earlier chart keeps the key. */}}
-  {{- $selfManaging := and (hasKey $data "CETERA_VOTERS") (hasKey (dig "metadata" "annotations" dict $set) "cetera/chart") }}
-  {{- $_ := set $live "members" ($selfManaging | ternary $data.CETERA_VOTERS (splitList "," $list | compact | len) | int) }}
+  {{- $_ := set $live "chart" (dig "metadata" "labels" "helm.sh/chart" "" $record) }}
+  {{- $_ := set $live "bootstrapped" (hasKey $data "CETERA_VOTERS") }}
+  {{- $_ := set $live "members" ($live.bootstrapped | ternary $data.CETERA_VOTERS (splitList "," $list | compact | len) | int) }}
   {{- $_ := set $live "pods" (dig "spec" "replicas" 0 $set) }}
   {{- $_ := set $live "readyPods" (dig "status" "readyReplicas" 0 $set) }}
   {{- $_ := set $live "persistent" (dig "spec" "volumeClaimTemplates" list $set | empty | not) }}
-  {{- $_ := set $live "selfManaging" $selfManaging }}
-  {{- $_ := set $live "hasEarlierMarker" (not (empty $marker)) }}
-  {{- $_ := set $live "bootstrapped" (or (hasKey $data "CETERA_VOTERS") $live.hasEarlierMarker) }}
-  {{- $_ := set $live "hasUnlabeledPods" (empty (dig "metadata" "labels" "cetera/cluster" "" $pod) | and (not (empty $pod))) }}
   {{- range dig "spec" "template" "spec" "volumes" list $set }}
     {{- if eq .name "peer" }}{{ $_ := set $live "peerSecret" (.secret).secretName }}{{ end }}
   {{- end }}

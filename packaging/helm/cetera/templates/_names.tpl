@@ -2,7 +2,7 @@
 {{- define "cetera.name" -}}
 {{- if not (hasKey . "ceteraName") }}
   {{- $name := .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" }}
-  {{- /* Earlier charts ignored the alias, and a selector cannot change. */}}
+  {{- /* Chart 0.1.0 ignored the alias, and a selector cannot change. */}}
   {{- if and (ne .Chart.Name "cetera") (not .Values.nameOverride) }}
     {{- $earlier := .Values.fullnameOverride | default (include "cetera.fullnameFor" (list . "cetera")) }}
     {{- $labels := lookup "v1" "ConfigMap" .Release.Namespace (print $earlier "-members") | dig "metadata" "labels" dict }}
@@ -124,12 +124,10 @@ app.kubernetes.io/component: replica
 {{- if or .Values.nameOverride (ne (include "cetera.name" .) .Chart.Name) }}true{{ end }}
 {{- end }}
 
-{{/* Selects the members' pods and no others, unless they lack the label for that, as those of earlier charts do. */}}
+{{/* Selects the members' pods and no others. */}}
 {{- define "cetera.podSelector" -}}
 {{ include "cetera.selector" . }}
-{{- $live := include "cetera.live" . | fromYaml }}
-{{- $mayLackLabel := $live.connected | ternary $live.hasUnlabeledPods (eq (include "cetera.name" .) "cetera") }}
-{{- if and (include "cetera.isRenamed" .) (not $mayLackLabel) }}
+{{- if include "cetera.isRenamed" . }}
 {{ include "cetera.clusterLabel" . }}
 {{- end }}
 {{- end }}

@@ -22,7 +22,7 @@ nodeSelector: {{- include "cetera.textMap" (list .) | nindent 2 }}
 {{- end }}
 
 {{/*
-Returns the default account's pull secrets as a JSON array, because the pods of earlier charts used that account. They
+Returns the default account's pull secrets as a JSON array, because the pods of chart 0.1.0 used that account. They
 cannot go into the chart's account: OpenShift adds NAME-dockercfg to every account, and then owns the whole list.
 */}}
 {{- define "cetera.inheritedPullSecrets" -}}
@@ -42,7 +42,7 @@ cannot go into the chart's account: OpenShift adds NAME-dockercfg to every accou
 {{- end }}
 
 {{/*
-Returns a true value if Bitnami's switches remove the pods' user and groups. Earlier charts ignored the switches, so they
+Returns a true value if Bitnami's switches remove the pods' user and groups. Charts before 0.3.0 ignored them, so they
 apply only where the platform assigns other IDs, and where it is certain that no volume belongs to the fixed ones.
 */}}
 {{- define "cetera.dropsIDs" -}}

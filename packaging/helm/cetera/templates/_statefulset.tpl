@@ -32,8 +32,6 @@ spec:
     spec:
       {{- include "cetera.pod" $ | nindent 6 }}
       serviceAccountName: {{ include "cetera.serviceAccount" $ | quote }}
-      {{- /* Otherwise this deprecated copy would survive a rollback to a chart without the account, and block its pods. */}}
-      serviceAccount: {{ include "cetera.serviceAccount" $ | quote }}
       {{- with $.Values.terminationGracePeriodSeconds }}
       terminationGracePeriodSeconds: {{ int . }}
       {{- end }}
@@ -63,8 +61,6 @@ spec:
           command: [cetera]
           envFrom:
             - configMapRef: {name: {{ $name }}-members}
-            # Earlier charts recorded here that the cluster exists.
-            - configMapRef: {name: {{ $name }}-bootstrapped, optional: true}
             {{- with ($.Values.restore).existingSecret }}
             - secretRef: {name: {{ quote . }}, optional: true}
             {{- end }}
@@ -160,7 +156,7 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- /* Earlier charts ignored the global classes, and this field cannot change. */}}
+        {{- /* Chart 0.1.0 ignored the global classes, and this field cannot change. */}}
         {{- $global := eq (include "cetera.name" $) "etcd" | ternary ($.Values.global | default dict) dict }}
         {{- with coalesce $global.storageClass $.Values.persistence.storageClass $global.defaultStorageClass }}
         storageClassName: {{ eq . "-" | ternary "" . | quote }}

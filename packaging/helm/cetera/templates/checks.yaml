@@ -34,6 +34,9 @@
 {{- end }}
 
 {{- $live := include "cetera.live" . | fromYaml }}
+{{- if regexMatch (printf `^%s-0\.[12]\.0(_|$)` .Chart.Name) $live.chart }}
+  {{- fail (printf "this release has the chart %s; upgrade the chart and the image to 0.3.0 first" $live.chart) }}
+{{- end }}
 {{- $replicas := include "cetera.replicas" . | int }}
 {{- if and $live.pods (not $live.persistent) (not $replicas) }}
   {{- fail "scaling to 0 would lose all data, because persistence.enabled is false; uninstall the release instead" }}
@@ -41,7 +44,12 @@
 {{- if and $replicas (lt $replicas (int $live.members)) (not $live.pods) }}
   {{- fail (printf "a stopped cluster cannot shrink; upgrade to replicaCount=%v first" $live.members) }}
 {{- end }}
-{{- range until (and $live.selfManaging (lt $replicas (int $live.members)) | ternary $replicas 0) }}
+{{- /* The members record the cluster once they follow their StatefulSet. */}}
+{{- $isUnmanaged := and $live.readyPods (not $live.bootstrapped) }}
+{{- if and $isUnmanaged $replicas (lt $replicas (int $live.members)) }}
+  {{- fail "the cluster cannot shrink until its members follow their StatefulSet; check that they can reach the API server and have their Role" }}
+{{- end }}
+{{- range until (and $live.bootstrapped (lt $replicas (int $live.members)) | ternary $replicas 0) }}
   {{- $pod := printf "%s-%d" (include "cetera.fullname" $) . }}
   {{- $isReady := false }}
   {{- range lookup "v1" "Pod" $.Release.Namespace $pod | dig "status" "conditions" list }}
@@ -57,8 +65,8 @@
     {{- fail (printf "tls.peer.enabled and clusterDomain cannot change, because the cluster has the member %s" $old) }}
   {{- end }}
 {{- end }}
-{{- if and $live.readyPods $live.peerSecret (not $live.selfManaging) (ne $live.peerSecret (include "cetera.peerSecret" .)) }}
-  {{- fail "the running members cannot change their peer CA; upgrade the chart and the image first, and then change tls.peer.existingSecret" }}
+{{- if and $isUnmanaged $live.peerSecret (ne $live.peerSecret (include "cetera.peerSecret" .)) }}
+  {{- fail "the members cannot change their peer CA until they follow their StatefulSet; check that they can reach the API server and have their Role" }}
 {{- end }}
 {{- $selector := include "cetera.selector" . | fromYaml }}
 {{- if and $live.selector (not (deepEqual $live.selector $selector)) }}

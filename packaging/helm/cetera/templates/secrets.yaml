@@ -23,7 +23,7 @@ data:
   {{- else }}
   {{- toYaml $existing.data | nindent 2 }}
   {{- end }}
-{{- /* Helm would delete the certificate that an earlier chart rendered, which has this type. */}}
+{{- /* Helm would delete the certificate that chart 0.1.0 rendered, which has this type. */}}
 {{- else if eq ($existing.type | default "") "kubernetes.io/tls" }}
 type: kubernetes.io/tls
 data: {{- toYaml $existing.data | nindent 2 }}

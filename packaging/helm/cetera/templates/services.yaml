@@ -3,8 +3,8 @@
 {{- $port := .Values.service.port | default 2379 | int }}
 {{- $cluster := include "cetera.clusterLabel" . | fromYaml }}
 {{- $pods := include "cetera.podSelector" . | fromYaml }}
-{{- /* Clients must not reach another cluster, even if that leaves them no pod until the rollout has labeled one. */}}
-{{- $mayBeShared := and (not $live.connected) (eq (include "cetera.isRenamed" .) "true") }}
+{{- /* Clients must not reach another alias that has taken this one's name. */}}
+{{- $mayBeShared := false }}
 {{- range $live.others }}
   {{- $mayBeShared = or $mayBeShared (deepEqual .selector $live.selector) }}
 {{- end -}}
