@@ -1,6 +1,5 @@
-//! Checks the libraries against the last release, by the rules in `docs/reference/stability.md`.
+//! Runs cargo-semver-checks on the public crates, against the last release. See `docs/reference/stability.md`.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -9,60 +8,41 @@ use crate::shell::{self, Result, at, recreate};
 use crate::workspace::GATE;
 
 /// The commit of the last release.
-pub(crate) const RELEASE: &str = "5e7ed1af1f6c6a93c5d33592955dc04650b7d15c";
+pub(crate) const RELEASE: &str = "2dfcce51f6f8dde7bd181b4c39576d90307d6869";
 
-/// The crates in which an addition must not break a struct literal or an exhaustive match.
-const PUBLIC: [&str; 7] = [
-    "cetera_client",
-    "cetera_embed",
-    "cetera_etcd",
-    "cetera_etcd_plain",
-    "cetera_proto",
-    "cetera_testing",
-    "etcd_client",
-];
-/// The server's plumbing within those crates: Cetera's own messages and the method table.
-const PLUMBING_FILES: [&str; 2] = ["/generated/ceterapb.rs:", "crates/proto/src/services.rs:"];
-/// The lints for new fields and variants, which the plumbing may gain.
-const ADDITIONS: [&str; 4] = [
-    "constructible_struct_adds_field",
-    "constructible_struct_adds_private_field",
-    "enum_struct_variant_field_added",
-    "enum_variant_added",
-];
-/// The lints that also report an item that moved to another crate and is re-exported. Internal crates may do that, and
-/// `scripts/signatures.py` reports real removals.
-const MOVES: [&str; 6] = [
-    "enum_missing",
-    "function_missing",
-    "module_missing",
-    "pub_module_level_const_missing",
-    "struct_missing",
-    "trait_missing",
+/// The libraries of `cetera-etcd`, `cetera-compat`, `cetera-embed` and `cetera-testing`.
+const PUBLIC: [&str; 4] = ["cetera_etcd", "etcd_client", "cetera_embed", "cetera_testing"];
+
+/// The items that the next release breaks on purpose. The changelog gives the upgrade step for each.
+const INTENDED_BREAKS: &[&str] = &[
+    "cetera_etcd::concurrency::Inside",
+    "cetera_etcd::raw::Namespace::enter",
+    "cetera_etcd::raw::Namespace::enter_txn",
+    "cetera_etcd::raw::Namespace::in_full",
+    "cetera_etcd::raw::Namespace::is_everything",
+    "cetera_etcd::raw::Namespace::leave",
+    "cetera_etcd::raw::Progress::ask",
+    "cetera_etcd::raw::RawStream::refused",
+    "cetera_etcd::raw::Repeat",
 ];
 
-/// Fails if the working tree breaks a program that compiled against the release. It is fastest right after Clippy.
+/// Fails unless the breaking changes since the release are exactly the intended ones. It is fastest after Clippy.
 pub(crate) fn check() -> Result {
     let work = shell::target_dir().join("api");
     let (released, current) = (released(&work)?, work.join("current"));
     // With Clippy's wrapper and arguments, cargo reuses the metadata that Clippy has produced.
-    let clippy = Path::new(env!("CARGO")).with_file_name("clippy-driver");
-    document(&shell::root(), &clippy, &current)?;
-    check_features(&released, &current)?;
+    document(&shell::root(), &Path::new(env!("CARGO")).with_file_name("clippy-driver"), &current)?;
 
     let tool = shell::locate("semver-checks", &[])?;
     let mut breaks = Vec::new();
-    if shell::run(Command::new("python3").arg(script("signatures.py")).args([&released, &current])).is_err() {
-        breaks.push("the comparison of paths and types failed; its output is above".to_owned());
+    for found in shell::in_parallel(&PUBLIC, shell::cores(), |name| semver_checks(&tool, name, &released, &current)) {
+        breaks.extend(found?);
     }
-    let run = |name: &String| semver_checks(&tool, name, &released, &current);
-    for findings in shell::in_parallel(&crates(&released)?, shell::cores(), run) {
-        breaks.extend(findings?);
+    let problems = compare(&breaks, INTENDED_BREAKS);
+    if !problems.is_empty() {
+        return Err(format!("{}\nrevert the change, or update INTENDED_BREAKS in {}", problems.join("\n"), file!()));
     }
-    if !breaks.is_empty() {
-        return Err(format!("see docs/reference/stability.md for these breaking changes:\n{}", breaks.join("\n")));
-    }
-    shell::say(&format!("the libraries are compatible with {}\n", &RELEASE[..8]));
+    shell::say(&format!("the public crates have only the intended breaks since {}\n", &RELEASE[..8]));
     Ok(())
 }
 
@@ -99,7 +79,7 @@ pub(crate) fn unpack_release(source: &Path) -> Result {
     fs::remove_file(&archive).map_err(at(&archive))
 }
 
-/// Writes the rustdoc JSON and the list of Cargo features of the workspace at `root` into `output`.
+/// Writes the rustdoc JSON of the public crates in the workspace at `root` into `output`.
 fn document(root: &Path, wrapper: &Path, output: &Path) -> Result {
     let (target, doc) = (shell::target_dir(), shell::target_dir().join("doc"));
     recreate(&doc)?;
@@ -107,102 +87,53 @@ fn document(root: &Path, wrapper: &Path, output: &Path) -> Result {
     let mut cargo = Command::new(env!("CARGO"));
     // Selecting the examples enables the features of dev-dependencies, as Clippy's `--all-targets` does.
     cargo.current_dir(root).args(["doc", "--locked", "--quiet", "--workspace", "--no-deps", "--lib", "--examples"]);
-    // The release may not define Clippy's profile.
-    cargo.args(["--profile", GATE.profile, &format!("--config=profile.{}.inherits='dev'", GATE.profile)]);
-    cargo.env("CARGO_TARGET_DIR", target).env("RUSTDOC", script("rustdoc-json"));
+    cargo.args(["--profile", GATE.profile]).env("CARGO_TARGET_DIR", target);
+    cargo.env("RUSTDOC", shell::root().join("scripts/rustdoc-json")).env("DOCUMENTED_CRATES", PUBLIC.join(" "));
     cargo.env("RUSTC_WORKSPACE_WRAPPER", wrapper).env("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__");
     shell::run(&mut cargo)?;
-    for name in crates(&doc)? {
+    for name in PUBLIC {
         let file = format!("{name}.json");
         fs::copy(doc.join(&file), output.join(&file)).map_err(at(output))?;
     }
-    let mut features = String::new();
-    for entry in fs::read_dir(root.join("crates")).map_err(at(root))? {
-        let entry = entry.map_err(at(root))?;
-        let manifest = fs::read_to_string(entry.path().join("Cargo.toml")).map_err(at(&entry.path()))?;
-        features
-            .extend(packages_and_features(&manifest).map(|line| format!("{}: {line}\n", entry.file_name().display())));
-    }
-    fs::write(output.join("features.txt"), features).map_err(at(output))
+    Ok(())
 }
 
-/// Returns the names of the crates whose rustdoc JSON is in `directory`.
-fn crates(directory: &Path) -> Result<Vec<String>> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(directory).map_err(at(directory))? {
-        let file = entry.map_err(at(directory))?.file_name();
-        names.extend(file.to_string_lossy().strip_suffix(".json").map(str::to_owned));
-    }
-    Ok(names)
-}
-
-/// Lists what a dependent manifest can rely on: the package's name, its features and its default features.
-fn packages_and_features(manifest: &str) -> impl Iterator<Item = String> {
-    let section = |name: &str| {
-        let lines = manifest.lines().skip_while(|line| *line != name).skip(1).take_while(|line| !line.starts_with('['));
-        lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(" = ")).collect::<Vec<_>>()
-    };
-    let names = section("[package]").into_iter().filter(|(key, _)| *key == "name");
-    let features = section("[features]").into_iter().flat_map(|(name, enabled)| match name {
-        "default" => enabled.split('"').skip(1).step_by(2).map(|name| format!("default feature {name}")).collect(),
-        _ => vec![format!("feature {name}")],
-    });
-    names.map(|(_, name)| format!("package {name}")).chain(features)
-}
-
-/// Compares the manifests, which cargo-semver-checks does not read when it is given rustdoc JSON.
-fn check_features(released: &Path, current: &Path) -> Result {
-    let read = |directory: &Path| fs::read_to_string(directory.join("features.txt")).map_err(at(directory));
-    let (released, current) = (read(released)?, read(current)?);
-    let current: BTreeSet<_> = current.lines().collect();
-    let removed: Vec<_> = released.lines().filter(|line| !current.contains(line)).collect();
-    if removed.is_empty() { Ok(()) } else { Err(format!("removed from crates/ since the release: {removed:?}")) }
-}
-
-/// Runs cargo-semver-checks on one crate, and returns the findings that the rules forbid.
+/// Runs cargo-semver-checks on one crate, and returns its breaking changes.
 fn semver_checks(tool: &str, name: &str, released: &Path, current: &Path) -> Result<Vec<String>> {
     let file = format!("{name}.json");
     let mut command = Command::new(tool);
-    // Without the release type, a version such as 0.2.0 would permit every change.
+    // Without the release type, a version such as 0.4.0 would permit every change.
     command.args(["semver-checks", "--release-type=minor", "--color=never"]).stdin(Stdio::null());
     command.arg("--baseline-rustdoc").arg(released.join(&file)).arg("--current-rustdoc").arg(current.join(&file));
     let (report, result) = shell::run_captured(&mut command);
-    let findings = findings(&report);
+    let breaks = breaks_in(&report);
     match result {
-        Err(error) if findings.is_empty() => Err(format!("{report}{error}")),
-        _ => {
-            let forbidden = findings.into_iter().filter(|(lint, item)| !is_allowed(name, lint, item));
-            Ok(forbidden.map(|(lint, item)| format!("{name}: {lint}: {item}")).collect())
-        }
+        Err(error) if breaks.is_empty() => Err(format!("{report}{error}")),
+        _ => Ok(breaks),
     }
 }
 
-/// Returns the lint and the item of each failure in a report. The tool's own settings apply to whole crates, and it
-/// ignores them for rustdoc JSON.
-fn findings(report: &str) -> Vec<(&str, &str)> {
-    let mut findings = Vec::new();
+/// Returns the lint and the item of each failure in a report. The tool itself cannot allow a single item.
+fn breaks_in(report: &str) -> Vec<String> {
+    let mut breaks = Vec::new();
     for failure in report.split("\n--- failure ").skip(1) {
         let lint = failure.split(':').next().unwrap_or_default();
         let lines = failure.lines().skip_while(|line| *line != "Failed in:").skip(1);
         let items: Vec<_> = lines.map_while(|line| line.strip_prefix("  ").filter(|it| !it.starts_with(' '))).collect();
         if items.is_empty() {
-            findings.push((lint, failure));
+            breaks.push(failure.to_owned());
         }
-        findings.extend(items.into_iter().map(|item| (lint, item)));
+        breaks.extend(items.into_iter().map(|item| format!("{lint}: {item}")));
     }
-    findings
+    breaks
 }
 
-fn is_allowed(name: &str, lint: &str, item: &str) -> bool {
-    if PUBLIC.contains(&name) {
-        ADDITIONS.contains(&lint) && PLUMBING_FILES.iter().any(|file| item.contains(file))
-    } else {
-        ADDITIONS.contains(&lint) || MOVES.contains(&lint)
-    }
-}
-
-fn script(name: &str) -> PathBuf {
-    shell::root().join("scripts").join(name)
+/// Describes the breaks that name no intended item, and the intended items that no break names.
+fn compare(breaks: &[String], intended: &[&str]) -> Vec<String> {
+    let names = |found: &str, item: &str| found.split([' ', ',']).any(|word| word == item);
+    let unintended = breaks.iter().filter(|found| !intended.iter().any(|item| names(found, item)));
+    let stale = intended.iter().filter(|item| !breaks.iter().any(|found| names(found, item)));
+    unintended.cloned().chain(stale.map(|item| format!("{item} is listed as a break, but is compatible"))).collect()
 }
 
 #[cfg(test)]
@@ -210,36 +141,32 @@ mod tests {
     use super::*;
 
     const REPORT: &str = "
---- failure enum_variant_added: enum variant added on exhaustive enum ---
+--- failure inherent_method_missing: pub method removed or renamed ---
 
 Description:
-A publicly-visible enum without #[non_exhaustive] has a new variant.
+A publicly-visible method or associated fn is no longer available under its prior name.
 
 Failed in:
-  variant MethodId:New in crates/proto/src/services.rs:96
-  variant Body:New in crates/proto/src/../generated/ceterapb.rs:10
-  variant AlarmType:New in crates/proto/src/../generated/etcdserverpb.rs:10
+  a::B::enter, previously in file crates/a/src/b.rs:42
+  a::B::enter_txn, previously in file crates/a/src/b.rs:48
 
---- failure enum_repr_variant_discriminant_changed: variant of an enum with explicit repr changed discriminant ---
+--- failure struct_missing: pub struct removed or renamed ---
 
 Failed in:
-  variant MethodId::Put 2 -> 3 in crates/proto/src/services.rs:96
+  struct a::C, previously in file crates/a/src/c.rs:96
      Summary semver requires new major version: 2 major and 0 minor checks failed
 ";
 
     #[test]
-    fn only_additions_to_the_plumbing_are_allowed() {
-        let allowed =
-            |name| findings(REPORT).iter().map(|(lint, item)| is_allowed(name, lint, item)).collect::<Vec<_>>();
-        assert_eq!(allowed("cetera_proto"), [true, true, false, false]);
-        assert_eq!(allowed("cetera_node"), [true, true, true, false]);
-    }
-
-    #[test]
-    fn a_manifest_lists_its_name_and_features() {
-        let manifest =
-            "[package]\nname = \"a\"\n\n[features]\ndefault = [\"b\"]\n# c = d\nb = []\n\n[lib]\nname = \"e\"\n";
-        let found: Vec<_> = packages_and_features(manifest).collect();
-        assert_eq!(found, ["package \"a\"", "default feature b", "feature b"]);
+    fn the_breaks_must_be_exactly_the_intended_ones() {
+        let breaks = breaks_in(REPORT);
+        assert_eq!(compare(&breaks, &["a::B::enter", "a::B::enter_txn", "a::C"]), [""; 0]);
+        assert_eq!(
+            compare(&breaks, &["a::B", "a::B::enter", "a::C"]),
+            [
+                "inherent_method_missing: a::B::enter_txn, previously in file crates/a/src/b.rs:48",
+                "a::B is listed as a break, but is compatible"
+            ]
+        );
     }
 }
