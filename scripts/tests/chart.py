@@ -274,7 +274,7 @@ class Chart(unittest.TestCase):
             ("https://example.com/a b?c=$1&d=\\1: '\"%s<é>", "https://example.com/a b?c=$1&d=\\1: '\"%s<é>"),
             ("https://example.com/{{ up }}", "https://example.com/%7B%7B up %7D%7D"),
             ("", RUNBOOKS),
-            # Null removes the value, which is also absent after `--reuse-values` from an older release.
+            # Null removes the value, which is also absent after `--reuse-values` from a chart that lacked it.
             (None, RUNBOOKS),
         ):
             metrics = EVERYTHING["metrics"] | {"prometheusRule": {"enabled": True, "runbookURL": url}}
@@ -568,7 +568,7 @@ class Values(unittest.TestCase):
 class Released(unittest.TestCase):
     """Checks that the chart values of the last release keep working."""
 
-    release = RELEASED / "5e7ed1af"
+    release = RELEASED / "2dfcce51"
 
     def setUp(self) -> None:
         self.values: Object = yaml.safe_load((self.release / "values.yaml").read_text())
@@ -596,12 +596,6 @@ class Released(unittest.TestCase):
                 elif keyword != "description" and path in now:
                     self.assertEqual(rule, now[path])
 
-
-class FirstRelease(Released):
-    """Checks the same for version 0.1.0 of the chart, and that each of its values still has an effect."""
-
-    release = RELEASED / "c906508c"
-
     def test_every_value_has_an_effect(self) -> None:
         special = {
             "backup.url": "s3://other",
@@ -610,6 +604,9 @@ class FirstRelease(Released):
             "imagePullSecrets": [{"name": "other"}],
             "metrics.serviceMonitor.interval": "9m",
             "persistence.size": "9Gi",
+            "restore.snapshot": "/other",
+            "restore.toTime": "2027-01-01T00:00:00Z",
+            "restore.url": "s3://other",
             "service.type": "NodePort",
             "tls.client.certManager.extraDnsNames": ["other"],
             "tls.client.certManager.issuerRef": {"name": "other"},

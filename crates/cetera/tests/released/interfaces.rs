@@ -1,20 +1,26 @@
-//! Checks the commands, flags, routes, metrics and formats of the releases that `make-deployment` recorded.
+//! Opens the data that `make-deployment` recorded, and checks the last release's commands, flags, routes and metrics.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use cetera_config::flags::Values;
+use cetera_testbed::Cluster;
 use cetera_testbed::calls::http_get;
 use cetera_testbed::process::Guarded;
 use cetera_testbed::wait::{TIMEOUT, eventually};
+use tempfile::TempDir;
 
 use super::{CETERA, THREE, assert_says, prepare, start, unpack};
 use crate::ctl::Ctl as _;
 
-const RELEASES: [&str; 2] = ["c906508c", "5e7ed1af"];
+/// The commit of the last release.
+const RELEASE: &str = "2dfcce51";
+/// The lines of its lists that the next release breaks on purpose. The changelog gives the upgrade step for each.
+const INTENDED_BREAKS: &[&str] = &["--stay-awake=true"];
 
 fn recorded(release: &str, list: &str) -> String {
     let path = format!("{}/tests/released/{release}/{list}.txt", env!("CARGO_MANIFEST_DIR"));
@@ -23,8 +29,9 @@ fn recorded(release: &str, list: &str) -> String {
     text
 }
 
-fn recorded_by_all(list: &str) -> String {
-    RELEASES.map(|release| recorded(release, list)).concat()
+/// Returns a list of the last release, without the intended breaks.
+fn promised(list: &str) -> String {
+    recorded(RELEASE, list).split_inclusive('\n').filter(|line| !INTENDED_BREAKS.contains(&line.trim_end())).collect()
 }
 
 fn cetera<'a>(directory: &Path, words: impl IntoIterator<Item = &'a str>) -> Output {
@@ -45,9 +52,19 @@ fn by_command(list: &str) -> Vec<(&str, Vec<&str>)> {
 }
 
 #[test]
+fn every_intended_break_is_in_a_list() {
+    let lists =
+        ["commands", "fields", "flags", "methods", "metrics", "routes"].map(|it| recorded(RELEASE, it)).concat();
+    for line in INTENDED_BREAKS {
+        assert!(lists.lines().any(|listed| listed == *line), "{line}");
+    }
+}
+
+#[test]
 fn the_server_accepts_every_flag() {
-    for flag in recorded_by_all("flags").lines() {
-        assert_eq!(Values::defaults().parse(&[flag.into()], &mut Vec::new()), Ok(()), "{flag}");
+    for flag in recorded(RELEASE, "flags").lines() {
+        let parsed = Values::defaults().parse(&[flag.into()], &mut Vec::new());
+        assert_eq!(parsed.is_err(), INTENDED_BREAKS.contains(&flag), "{flag}: {parsed:?}");
     }
 }
 
@@ -55,7 +72,7 @@ fn the_server_accepts_every_flag() {
 #[test]
 fn every_command_has_its_subcommands_and_flags() {
     let here = Path::new(".");
-    for (command, entries) in by_command(&recorded_by_all("commands")) {
+    for (command, entries) in by_command(&promised("commands")) {
         let output = cetera(here, command.split(' ').chain(["--help"]));
         let mut help = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if command == "ctl options" {
@@ -75,7 +92,7 @@ fn every_command_has_its_subcommands_and_flags() {
 
 #[test]
 fn every_grpc_method_has_its_number_and_kind() {
-    for line in recorded_by_all("methods").lines() {
+    for line in promised("methods").lines() {
         let method = line.split(' ').nth(1).and_then(cetera_proto::services::method);
         let now = method.map(|method| format!("{} {} {:?}", method.id as u8, method.path, method.kind));
         assert_eq!(now.as_deref(), Some(line));
@@ -84,15 +101,61 @@ fn every_grpc_method_has_its_number_and_kind() {
 
 #[test]
 #[ignore = "slow: run ./scripts/test --all"]
-fn a_deployment_keeps_its_data_routes_metrics_and_output() {
-    RELEASES.into_iter().for_each(upgrade);
+fn the_deployments_of_earlier_releases_keep_their_data() {
+    open("c906508c", "--compression=off");
+    open("5e7ed1af", "--compression=on");
 }
 
-fn upgrade(release: &str) {
+#[test]
+#[ignore = "slow: run ./scripts/test --all"]
+fn a_deployment_keeps_its_data_routes_metrics_and_output() {
+    let deployment = open(RELEASE, "--compression=on");
+    let directory = deployment.folder.path();
+    let mut proxy = Command::new(CETERA);
+    proxy.args(["grpc-proxy", "start", "--endpoints=127.0.77.1:24379", "--listen-addr=127.0.77.5:24379"]);
+    let _proxy = Guarded(proxy.current_dir(directory).stdin(Stdio::null()).spawn().expect("the binary runs"));
+
+    assert_routes(&promised("routes"));
+    assert_metrics(&promised("metrics"));
+    for (command, fields) in by_command(&promised("fields")) {
+        let command = command.replace("WORK", &directory.display().to_string());
+        eventually(&command, || {
+            let text = String::from_utf8_lossy(&cetera(directory, command.split(' ')).stdout).into_owned();
+            fields
+                .iter()
+                .find(|field| !text.contains(**field))
+                .map_or(Ok(()), |field| Err(format!("no {field} in {text}")))
+        });
+    }
+}
+
+/// The archive's newest timeline belongs to a cluster that started without the data.
+#[test]
+fn a_restore_passes_over_an_unrestored_timeline() {
+    let (_lock, folder) = unpack("2dfcce51/data");
+    let directory = folder.path();
+    printed(
+        directory,
+        &format!("backup restore file://{}/unrestored --key-file=key --output=a.db", directory.display()),
+    );
+    let export = std::fs::read_to_string(directory.join("export.jsonl")).expect("an export");
+    assert_eq!(printed(directory, "ctl export app/ --snapshot a.db"), export);
+}
+
+/// The fields are dropped in order, so the members stop before the lock releases their addresses.
+struct Deployment {
+    _clusters: [Cluster; 2],
+    folder: TempDir,
+    _lock: File,
+}
+
+/// Checks a release's archive, snapshot and export, starts its members, and compares their answers.
+fn open(release: &str, compression: &str) -> Deployment {
     let (_lock, folder) = unpack(&format!("{release}/data"));
     let directory = folder.path();
     let work = directory.display().to_string();
     let export = std::fs::read_to_string(directory.join("export.jsonl")).expect("an export");
+    printed(directory, &format!("backup verify file://{work}/archive --key-file=key"));
     printed(directory, &format!("backup restore file://{work}/archive --key-file=key --output=restored.db"));
     for snapshot in ["snapshot.db", "restored.db"] {
         assert_eq!(printed(directory, &format!("ctl export app/ --snapshot {snapshot}")), export);
@@ -105,33 +168,18 @@ fn upgrade(release: &str) {
         "--backup-interval=500ms",
         "--metrics=extensive",
         "--memory-limit=1GiB",
-        if recorded(release, "flags").contains("--compression=") { "--compression=on" } else { "--compression=off" },
+        compression,
     ];
     let members = start(directory, THREE, &flags);
     let second = prepare(directory, &["migrating"], 4, &[]);
     let migrating = second[0].start().await_ready();
-    let mut proxy = Command::new(CETERA);
-    proxy.args(["grpc-proxy", "start", "--endpoints=127.0.77.1:24379", "--listen-addr=127.0.77.5:24379"]);
-    let _proxy = Guarded(proxy.current_dir(directory).stdin(Stdio::null()).spawn().expect("the binary runs"));
     assert_says(&members[0], &recorded(release, "answers"));
     assert!(migrating.ok(&["get", "during"]).contains("the migration"));
     migrating.ok(&["import", &format!("{work}/export.jsonl")]);
     assert_eq!(migrating.ok(&["get", "app/1"]), "app/1\nround 2\n");
     members[0].ok(&["lease", "grant", "60"]);
     members[0].ok(&["put", "app/1", "after the upgrade"]);
-
-    assert_routes(&recorded(release, "routes"));
-    assert_metrics(&recorded(release, "metrics"));
-    for (command, fields) in by_command(&recorded(release, "fields")) {
-        let command = command.replace("WORK", &work);
-        eventually(&command, || {
-            let text = String::from_utf8_lossy(&cetera(directory, command.split(' ')).stdout).into_owned();
-            fields
-                .iter()
-                .find(|field| !text.contains(**field))
-                .map_or(Ok(()), |field| Err(format!("no {field} in {text}")))
-        });
-    }
+    Deployment { _clusters: [members, second], folder, _lock }
 }
 
 fn assert_routes(routes: &str) {
