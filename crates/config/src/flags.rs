@@ -362,7 +362,7 @@ mod tests {
     fn all_113_etcd_flags_and_ours_have_canonical_defaults() {
         let flags: Vec<&Flag> = table::SECTIONS.iter().flat_map(|section| section.flags).collect();
         let own = table::SECTIONS.iter().find(|section| section.title == table::CETERA_ONLY).expect("there").flags;
-        assert_eq!((flags.len() - own.len(), own.len()), (113, 28));
+        assert_eq!((flags.len() - own.len(), own.len()), (113, 27));
         for flag in &flags {
             let canonical = syntax::canonical(flag.kind, flag.default);
             assert_eq!(canonical.as_deref(), Ok(flag.default), "{}", flag.name);
