@@ -577,10 +577,23 @@ class Released(unittest.TestCase):
         self.assertEqual(render(OWN_CERTIFICATE, values=self.values)[0]["metadata"]["namespace"], "ns")
 
     def test_newer_values_may_be_absent(self) -> None:
-        """`helm upgrade --reuse-values` renders with the earlier chart's defaults."""
+        """`helm upgrade --reuse-values` renders with the defaults of the chart that installed the release."""
+        # Chart 0.1.0 lacked these.
+        for key in [
+            "readReplicas",
+            "nameOverride",
+            "commonLabels",
+            "commonAnnotations",
+            "restore",
+            "networkPolicy",
+            "rbac",
+        ]:
+            del self.values[key]
+        del self.values["terminationGracePeriodSeconds"], self.values["initContainers"], self.values["sidecars"]
+        del self.values["image"]["registry"], self.values["service"]["port"]
         with tempfile.TemporaryDirectory() as directory:
             chart = Path(shutil.copytree(CHART, Path(directory) / "cetera"))
-            shutil.copy(self.release / "values.yaml", chart)
+            (chart / "values.yaml").write_text(json.dumps(self.values))
             members = find(list(yaml.safe_load_all(helm("template", "cetera", chart=chart))), "StatefulSet")["spec"]
         labels = {"name": "cetera", "instance": "cetera", "component": "member"}
         self.assertEqual(members["selector"]["matchLabels"], {f"app.kubernetes.io/{it}": labels[it] for it in labels})
