@@ -39,10 +39,10 @@ pub struct Header {
     /// releases omit this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_mark: Option<u64>,
-    /// When the member wrote the chunk, by the clock that dated the marks. Older releases omit this.
+    /// When the member wrote the chunk, by the clock that dated the marks. Version 0.1.0c omits this.
     pub written_ms: Option<u64>,
     /// How far that clock had jumped forward between the member's start and the last mark, if it had. The jump may be
-    /// an error, which the member corrects later. Older releases omit this.
+    /// an error, which the member corrects later. 0.2.0 and earlier omit this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jumped_ms: Option<u64>,
     /// The state after entry `last`, if the member had observed it.

@@ -50,7 +50,7 @@ pub struct Timeline {
     pub history: String,
     pub cause: Cause,
     pub created_ms: u64,
-    /// Absent if an older release began the timeline.
+    /// Absent if 0.1.0c began the timeline.
     pub start: Option<Start>,
 }
 
@@ -176,7 +176,7 @@ pub struct Head {
     /// The last archived entry. In an idle cluster, its time advances.
     pub mark: Mark,
     pub epoch: Option<Epoch>,
-    /// The state at `mark`. Older releases omit this.
+    /// The state at `mark`. Version 0.1.0c omits this.
     pub hash: Option<Hash>,
     /// The path of the chunk that ends at `mark`, if there is one.
     pub chunk: Option<String>,
@@ -190,9 +190,9 @@ pub struct Head {
     pub last_gap_ms: Option<u64>,
     /// False while no base leads to `mark`.
     pub restorable: bool,
-    /// Whether the leader encrypts. Older releases omit this.
+    /// Whether the leader encrypts. Version 0.1.0c omits this.
     pub encrypted: Option<bool>,
-    /// How often a running leader rewrites the head. Older releases omit this, and the fields below.
+    /// How often a running leader rewrites the head. 0.1.3 and earlier omit this, and the fields below.
     pub interval_ms: Option<u64>,
     /// Whether a restore without `--timeline` would fail or return another timeline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -222,7 +222,7 @@ pub struct Manifest {
     /// See [`crate::chunk::Header::jumped_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jumped_ms: Option<u64>,
-    /// The member's rewinds, which a gap before the base would hide. Older releases omit this.
+    /// The member's rewinds, which a gap before the base would hide. 0.2.0 and earlier omit this.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rewinds: Vec<Rewind>,
     pub term: u64,

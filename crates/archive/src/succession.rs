@@ -20,7 +20,7 @@ pub(crate) const SKEW_MS_MAX: u64 = 60_000;
 /// A running cluster may miss this many heads, for example during an election.
 const SILENT_INTERVALS: u64 = 3;
 const ELECTION_MS: u64 = 3_000;
-/// Older releases rewrite the head of an idle cluster this often.
+/// 0.1.3 and earlier rewrite the head of an idle cluster this often.
 const OLDER_IDLE_MS: u64 = 60_000;
 
 /// The records of one timeline that decide its claim.

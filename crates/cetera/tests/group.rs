@@ -24,6 +24,7 @@ mod networks;
 mod noisy;
 #[cfg(feature = "fault-hooks")]
 mod parting;
+mod releases;
 mod rotation;
 #[cfg(feature = "fault-hooks")]
 mod slow;

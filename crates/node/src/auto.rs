@@ -26,7 +26,6 @@ mod membership;
 mod notices;
 mod pending;
 mod protection;
-mod releases;
 mod report;
 mod review;
 mod status;
@@ -35,13 +34,13 @@ mod tests;
 mod warnings;
 
 pub(crate) use self::action::Action;
+pub(crate) use self::admission::MIGRATING;
 pub use self::admission::{JoinReply, Outcome, Policy};
 pub use self::applicant::{Applicant, Joined, Plan, Step, check_list};
 pub use self::compression::CompressionReport;
 pub use self::learners::is_replica;
 pub(crate) use self::membership::AutoMembership;
 pub use self::protection::are_secure;
-pub(crate) use self::releases::Releases;
 pub use self::report::{BackupEnd, Exposure, Listed, Phase, Report, Silence, Survey};
 pub use self::review::{
     ForceRequest, Removal, Verdict, check_identity, is_cut_off, is_rival, is_safe_to_be_ready, review,

@@ -9,6 +9,7 @@ mod table;
 
 use cetera_proto::ceterapb::DiskStatus;
 use cetera_proto::etcdserverpb::AlarmType;
+use cetera_state::version::OLDEST_PEER;
 
 pub use self::table::Condition;
 use crate::freshness::Stale;
@@ -95,9 +96,9 @@ pub struct Row {
 }
 
 impl Row {
-    /// Returns the message and the remedy.
+    /// Returns the message and the remedy, with the name of [`OLDEST_PEER`] filled in.
     pub fn text(&self) -> String {
-        format!("{} {}", self.message, self.remedy).trim_end().to_owned()
+        format!("{} {}", self.message, self.remedy).trim_end().replace("OLDEST_PEER", OLDEST_PEER.name)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tracks when each other member last sent a message, and which program it runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::migration::Implementation;
 
@@ -8,18 +8,11 @@ use crate::migration::Implementation;
 pub(crate) struct Contacts {
     heard_ms: BTreeMap<u64, u64>,
     pub(crate) implementations: BTreeMap<u64, Implementation>,
-    /// The members whose last message came from etcd or an older release.
-    pub(crate) older: BTreeSet<u64>,
 }
 
 impl Contacts {
-    pub(crate) fn heard(&mut self, member: u64, is_older: bool, now_ms: u64) {
+    pub(crate) fn heard(&mut self, member: u64, now_ms: u64) {
         self.heard_ms.insert(member, now_ms);
-        if is_older {
-            self.older.insert(member)
-        } else {
-            self.older.remove(&member)
-        };
     }
 
     pub(crate) fn disconnected(&mut self, member: u64) {

@@ -54,7 +54,7 @@ pub struct History {
 }
 
 impl History {
-    /// The history of a member that runs an older release, which sends none.
+    /// The history of a directory that 0.1.0a or 0.1.0b created, because they record none.
     pub const LEGACY: History = History { origin: 0, id: 1, branch: 0 };
 
     /// The history of every cluster that etcd started. It stays the same when the migration is finalized.
@@ -86,7 +86,7 @@ impl History {
         self.id != 0
     }
 
-    /// Returns whether an older release bootstrapped the cluster. All such clusters have the same ID.
+    /// Returns whether 0.1.0a or 0.1.0b bootstrapped the cluster. All such clusters have the same ID.
     pub fn is_legacy(self) -> bool {
         self.id == Self::LEGACY.id
     }
@@ -96,7 +96,7 @@ impl History {
         self.id == Self::ETCD.id
     }
 
-    /// Returns whether no other cluster has this history. All clusters of etcd, and all of older releases, share one.
+    /// Returns whether no other cluster has this history. All clusters of etcd, and all legacy ones, share one.
     pub fn is_unique(self) -> bool {
         self.is_decided() && !self.is_legacy() && !self.is_from_etcd()
     }
@@ -115,8 +115,8 @@ impl History {
         self.origin != 0 && self.origin != REPLAYED_ORIGIN
     }
 
-    /// Returns whether a member of this history joined the cluster of `other` without its restored data, as older
-    /// releases allowed.
+    /// Returns whether a member of this history joined the cluster of `other` without its restored data, as 0.1.0a
+    /// and 0.1.0b allowed.
     pub(crate) fn lacks_data_of(self, other: History) -> bool {
         self.origin == REPLAYED_ORIGIN && other.is_restored()
     }
@@ -176,7 +176,7 @@ pub enum Conflict {
     Id,
     /// One history was branched from the other with `--force-new-cluster`.
     Branch,
-    /// Only one of the histories was started by an older release.
+    /// Only one of the histories was started by 0.1.0a or 0.1.0b.
     OlderRelease,
     /// The other member remembers this one with data that is not in its directory.
     DataLost,
@@ -193,14 +193,14 @@ impl fmt::Display for Conflict {
             Self::Id => "the members were bootstrapped or restored separately",
             Self::Branch => "one of the members, or a member of its cluster, was started with --force-new-cluster",
             Self::OlderRelease => {
-                "one member runs an older release or has data from before an upgrade, and the other was bootstrapped or \
+                "one member has data from an older release, and the other was bootstrapped or \
                  restored since"
             }
             Self::DataLost => "this member's data directory was emptied or restored, but the other member's was not",
             Self::Forked => {
                 "the logs have forked, because members were started on old copies of their data directories"
             }
-            Self::Reported => "the other member rejects this member's history and logs the reason, or it runs an older release",
+            Self::Reported => "the other member rejects this member's history and logs the reason",
         })
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use cetera_proto::raftpb::ConfChange;
 use cetera_state::auth::Revocations;
 
-use crate::busy::BusyMembers;
 use crate::commit_timer::CommitTimer;
 use crate::placement::{BriefLeaders, Placement};
 use crate::published::MemberProgress;
@@ -29,7 +28,6 @@ pub(crate) struct Leader {
     /// The duties that another voter would perform in this leader's place, as of the last tick.
     pub(crate) drops: Duties,
     pub(crate) held_change: Option<HeldChange>,
-    pub(crate) busy_members: BusyMembers,
     pub(crate) revocations: Revocations,
     /// The other members' progress as of the last tick.
     pub(crate) progress: Arc<Vec<MemberProgress>>,

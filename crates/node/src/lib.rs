@@ -15,7 +15,6 @@
 
 mod apply_queue;
 pub mod auto;
-mod busy;
 mod checkpoint_sink;
 mod checkpoints;
 mod clock;

@@ -106,7 +106,7 @@ pub const FOLLOWING_LOG_SHARE: u64 = 2;
 /// Within that share, they may have twice the store's size, because a larger snapshot takes longer, but at least this.
 pub const FOLLOWING_LOG_BYTES_MIN: u64 = 2 << 30;
 /// Only a running leader keeps more than this many times that minimum. Startup reads the whole log, a repair copies it,
-/// and older releases reject writes while it exceeds 16 GiB.
+/// and 0.1.3 rejects writes while it exceeds 16 GiB.
 pub(crate) const ORDINARY_LOG_FACTOR: u64 = 4;
 /// A member that lacks only the entries of this period is exempt from the limits that follow the store's size, so that
 /// a reboot under heavy writes needs no snapshot.
@@ -201,8 +201,6 @@ pub const LONG_DELETIONS: u64 = 1_000;
 pub const STALL_CHANGES_PER_MS: u64 = 10;
 /// The longest apply for which a member keeps its role and counts as healthy.
 pub const STALL_MS_MAX: u64 = 60_000;
-/// A follower's long applies share one [`STALL_MS_MAX`] unless they are this far apart.
-pub const STALL_QUIET_MS: u64 = 30_000;
 /// How long a new commit index waits for an append to carry it to the followers. This bounds the extra latency for
 /// watchers on followers.
 pub const COMMIT_PIGGYBACK_MS: u64 = 2;

@@ -191,7 +191,7 @@ mod tests {
         for (encoded, entry) in encode_entries(&entries).into_iter().zip(entries) {
             assert_eq!(encoded.data, entry.encode());
             assert_eq!(Entry::decode(encoded.data.clone()).unwrap().annotation, entry.annotation);
-            // Older releases read it as a `raftpb.Entry`.
+            // Every release reads it as a `raftpb.Entry`.
             assert_eq!(raftpb::Entry::decode(encoded.data).unwrap(), entry.into_wire());
         }
     }

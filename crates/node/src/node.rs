@@ -60,7 +60,6 @@ pub use self::config::NodeConfig;
 use self::lending::Lending;
 use self::publish::{NodeStatus, VersionText, published_state};
 use self::space::Space;
-pub use self::stall::BUSY_CONTEXT;
 use crate::apply_queue::ApplyQueue;
 use crate::auto::AutoMembership;
 use crate::checkpoints::Checkpoints;

@@ -1,7 +1,7 @@
 //! Decides when a NOSPACE alarm clears automatically: after enough of the quota has been free for a while.
 //!
 //! Only a member knows its own quota, so each clears its own alarm. It proposes the same entry that a client would,
-//! which etcd and older releases also understand. The state in this module is not replicated.
+//! which etcd also understands. The state in this module is not replicated.
 
 use cetera_state::State;
 

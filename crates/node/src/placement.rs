@@ -37,7 +37,7 @@ pub enum Reason {
 #[derive(Copy, Clone, Debug, Default)]
 pub(crate) struct Candidate {
     pub(crate) member: u64,
-    /// The number of voters that it reaches, including itself. `None` for etcd and older releases.
+    /// The number of voters that it reaches, including itself. `None` for etcd.
     pub(crate) reach: Option<usize>,
     pub(crate) priority: i64,
     pub(crate) commit_ms: Option<u64>,
@@ -46,7 +46,7 @@ pub(crate) struct Candidate {
     pub(crate) conditions: Conditions,
     /// The duties that it is known to lack, although another voter has them.
     pub(crate) drops: Duties,
-    /// False for etcd and older releases.
+    /// False for etcd.
     pub(crate) has_known_duties: bool,
     /// Whether it keeps up with the log and would win an election quickly. Writes wait until it has won.
     pub(crate) is_ready: bool,

@@ -85,7 +85,7 @@ pub struct Start {
     pub limits: StateLimits,
     /// The flags that are logged with new entries while the cluster is migrating.
     pub etcd_flags: EtcdFlags,
-    /// The learner limit for entries that an older release logged without one, if the operator has stated it.
+    /// The learner limit for entries that 0.1.0 logged without one, if the operator has stated it.
     pub max_learners_before_upgrade: Option<u64>,
     /// Removes all other members and continues from the local data (B-6). Has no effect on a first start.
     pub force_new_cluster: bool,
@@ -294,7 +294,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let index = checkpoint.map(|(index, _)| index);
     let skipped = reader.iter().flat_map(CheckpointReader::skipped);
     let corrupt_checkpoints = skipped.map(ToString::to_string).collect();
-    // Older releases leave neither a spare marker nor a forward seal. Opening the log would append to it.
+    // 0.2.0 and earlier leave neither a spare marker nor a forward seal. Opening the log would append to it.
     if !evidence::has_spare_marker(vfs.as_ref(), data_dir.member_dir()) {
         verify::log_end(vfs, &data_dir, &start)?;
     }

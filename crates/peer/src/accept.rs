@@ -28,6 +28,7 @@ use cetera_net::socket::{Either, Listener, Socket, Stream};
 use cetera_net::timeout::within;
 use cetera_node::event::{Event, Implementation};
 use cetera_node::history::History;
+use cetera_state::version::KNOWN_FEATURE_LEVEL;
 use http::header::{ALLOW, CONNECTION, HeaderMap, HeaderName, HeaderValue, UPGRADE};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Either as Body, Full, LengthLimitError, Limited};
@@ -47,9 +48,10 @@ use super::net::Net;
 use super::net::link::End;
 use super::net::snapshot;
 use super::one_way::OneWay;
-use super::outdated;
 use super::race::race;
 use super::receive::receive;
+use super::release::{Release, refusal};
+use super::remote::FEATURE_LEVEL_HEADER;
 
 /// The paths that the transport serves itself.
 pub const TRANSPORT_PATHS: [&str; 5] = [PATH, PROBING_PATH, PIPELINE_PATH, STREAM_PREFIX, SNAPSHOT_PATH];
@@ -148,46 +150,53 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, ip:
     }
 }
 
-/// A request that received a 101 response.
-struct Upgrade {
+/// A peer whose request for an upgrade or a tunnel was granted.
+#[derive(Copy, Clone)]
+struct Caller {
     from: u64,
     kind: Kind,
-    /// Whether the sender runs a release that predates cluster histories, and possibly auth.
-    is_older: bool,
+    release: Release,
+}
+
+/// A request that received a 101 response.
+struct Upgrade {
+    caller: Caller,
     stream: hyper::upgrade::OnUpgrade,
 }
 
 impl Upgrade {
     async fn run(self, net: Rc<Net>) {
         let Ok(stream) = self.stream.await else { return };
-        let (from, kind) = (self.from, self.kind);
+        let Caller { from, kind, .. } = self.caller;
         let receiving = async {
             if kind == Kind::Snapshot {
                 return snapshot::receive(TokioIo::new(stream), from, &net).await;
             }
-            let receive = async |lacks_auth: &Cell<bool>| match stream.downcast::<TokioIo<TcpStream>>() {
-                Ok(parts) => receive(OneWay::from(parts), from, lacks_auth, &net).await,
+            match stream.downcast::<TokioIo<TcpStream>>() {
+                Ok(parts) => receive(OneWay::from(parts), from, &net).await,
                 // TLS or a Unix socket.
-                Err(stream) => receive(TokioIo::new(stream), from, lacks_auth, &net).await,
-            };
-            match self.is_older {
-                true => outdated::guarded(&net, from, receive).await,
-                false => receive(&Cell::new(false)).await,
+                Err(stream) => receive(TokioIo::new(stream), from, &net).await,
             }
         };
-        serve_peer(from, kind, &net, receiving).await;
+        serve_peer(self.caller, &net, receiving).await;
     }
 }
 
-/// Tracks a peer's connection while `receiving` reads it, until it ends or a newer one replaces it.
-async fn serve_peer(from: u64, kind: Kind, net: &Net, receiving: impl Future<Output = End>) {
+/// Tracks a peer's connection while `receiving` reads it, until it ends, a newer one replaces it, or the peer turns out
+/// to be too old.
+async fn serve_peer(Caller { from, kind, release }: Caller, net: &Net, receiving: impl Future<Output = End>) {
     net.identified(from, Implementation::Cetera);
     let (number, close) = net.accepted(from, kind);
     let superseded = async {
         close.notified().await;
         End::Superseded
     };
-    let end = race(receiving, superseded).await;
+    let vetted = async {
+        let release = net.vet(from, release).await;
+        // The refusal is polled first, so that nothing is read from a peer that is too old.
+        race(net.until_too_old(from, release), receiving).await
+    };
+    let end = race(vetted, superseded).await;
     net.accepted_ended(from, kind, number, &end);
     if kind == Kind::Snapshot && !matches!(end, End::Closed) {
         snapshot::forget(Arc::clone(&net.options.snapshots)).await;
@@ -216,7 +225,7 @@ async fn respond(
                 Err((status, why)) => text(status, why),
             }
         }
-        PATH => introduced(request, ip, &net, upgrade),
+        PATH => introduced(request, ip, &net, upgrade).await,
         PROBING_PATH => json(probe()),
         PIPELINE_PATH => etcd::pipeline(request, ip, &net).await.unwrap_or_else(|rejection| *rejection),
         SNAPSHOT_PATH => etcd::snapshot(request, ip, &net).await.unwrap_or_else(|rejection| *rejection),
@@ -238,6 +247,7 @@ async fn respond(
     }
     if is_native {
         headers.insert(compression::HEADER.0, HeaderValue::from_static(compression::HEADER.1));
+        headers.insert(FEATURE_LEVEL_HEADER, HeaderValue::from(KNOWN_FEATURE_LEVEL));
     }
     if stream.is_some() {
         // nginx buffers responses by default.
@@ -280,7 +290,7 @@ async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
 }
 
 /// Accepts a peer's upgrade request (P-3), or rejects it as etcd would.
-fn introduced(
+async fn introduced(
     mut request: Request<Incoming>,
     ip: Option<IpAddr>,
     net: &Rc<Net>,
@@ -291,8 +301,8 @@ fn introduced(
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
         return response;
     }
-    let (from, kind) = match check(request.headers(), ip, net) {
-        Ok(known) => known,
+    let caller = match check(request.headers(), ip, net).await {
+        Ok(caller) => caller,
         Err((StatusCode::GONE, _)) => {
             let mut gone = Response::new(Bytes::new());
             *gone.status_mut() = StatusCode::GONE;
@@ -302,10 +312,9 @@ fn introduced(
     };
     let value = |name| header(request.headers(), name).to_ascii_lowercase();
     if value("upgrade") != PROTOCOL || !value("connection").contains("upgrade") {
-        return text(StatusCode::UPGRADE_REQUIRED, "a proxy dropped the Upgrade header; this needs a newer release\n");
+        return text(StatusCode::UPGRADE_REQUIRED, "a proxy dropped the Upgrade header\n");
     }
-    let is_older = !request.headers().contains_key(HISTORY_HEADER);
-    upgrade.set(Some(Upgrade { from, kind, is_older, stream: hyper::upgrade::on(&mut request) }));
+    upgrade.set(Some(Upgrade { caller, stream: hyper::upgrade::on(&mut request) }));
     let mut response = Response::new(Bytes::new());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("Upgrade"));
@@ -318,14 +327,21 @@ fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
     headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("")
 }
 
-/// Validates a request for an upgrade or a tunnel, and returns the sender and connection kind.
-fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64, Kind), (StatusCode, &'static str)> {
+/// Validates a request for an upgrade or a tunnel.
+async fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<Caller, (StatusCode, String)> {
+    let owned = |(status, why): (StatusCode, &str)| (status, why.to_owned());
     let is_for_me = header(headers, "x-raft-to") == format!("{:x}", net.options.member_id);
-    let from = check_cluster(headers, is_for_me, net)?;
-    let history = History::parse(header(headers, HISTORY_HEADER)).unwrap_or(History::LEGACY);
-    check_sender(headers, from, history, is_for_me, ip, net)?;
+    let from = check_cluster(headers, is_for_me, net).map_err(owned)?;
+    let history = History::parse(header(headers, HISTORY_HEADER));
+    check_sender(headers, from, history.unwrap_or(History::LEGACY), is_for_me, ip, net).map_err(owned)?;
     let kind = headers.get(KIND_HEADER).and_then(|kind| Kind::parse(kind.as_bytes()));
-    kind.map(|kind| (from, kind)).ok_or((StatusCode::NOT_FOUND, "invalid path\n"))
+    let kind = kind.ok_or_else(|| owned((StatusCode::NOT_FOUND, "invalid path\n")))?;
+    let announced = Release::of_handshake(history.is_some(), Some(header(headers, FEATURE_LEVEL_HEADER)));
+    match net.recheck(from, announced).await {
+        // Every release logs this text, and dials again.
+        Release::TooOld => Err((StatusCode::PRECONDITION_FAILED, refusal("This member") + "\n")),
+        release => Ok(Caller { from, kind, release }),
+    }
 }
 
 /// Checks that a request comes from this cluster, and returns the sender.

@@ -1,7 +1,4 @@
 //! Dials a peer and upgrades the HTTP connection to the peer protocol, or opens a tunnel if a proxy prevents that.
-//!
-//! Invariant: members of different histories never vote for, replicate to or repair each other. Older releases do not
-//! check this, so the dialer checks for them.
 
 use std::io::{self, Cursor};
 use std::net::SocketAddr;
@@ -14,6 +11,7 @@ use cetera_log as log;
 use cetera_net::socket::{Either, Stream};
 use cetera_net::timeout::within;
 use cetera_node::history::History;
+use cetera_state::version::{KNOWN_FEATURE_LEVEL, OLDEST_PEER};
 use cetera_tls::Tls;
 use http::header::{CONNECTION, HOST, UPGRADE};
 use http::request::{Builder, Request};
@@ -21,6 +19,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream, Join, WriteHalf};
 
 use super::compression;
 use super::kind::Kind;
+use super::release::Release;
+use super::remote::FEATURE_LEVEL_HEADER;
 use super::stream::{connect, look_up};
 use super::tunnel::{self, Inbound, OPEN_HEADER, RETURN_HEADER, Tunnels};
 
@@ -29,7 +29,7 @@ pub const PATH: &str = "/cetera/peer";
 pub(super) const PROTOCOL: &str = "cetera-peer/1";
 /// Carries the connection's [`Kind`].
 pub(super) const KIND_HEADER: &str = "x-cetera-stream";
-/// The sender's history, in requests and responses. Older releases send none.
+/// The sender's history, in requests and responses. etcd sends none.
 pub(super) const HISTORY_HEADER: &str = cetera_interop::rafthttp::CETERA_HEADER;
 /// The oldest supported peer version (etcd's `MinClusterVersion`).
 pub(super) const MIN_CLUSTER_VERSION: &str = "3.0.0";
@@ -45,6 +45,7 @@ type Replaying = Join<Box<dyn AsyncRead + Send + Unpin>, WriteHalf<Stream>>;
 pub(super) struct Dialled {
     pub(super) channel: Channel,
     pub(super) accepts_compression: bool,
+    pub(super) release: Release,
 }
 
 /// The parameters of a dial and its upgrade request.
@@ -73,6 +74,8 @@ pub(super) enum DialError {
     },
     /// The peer belongs to another history and does not count this member as one of its own.
     Foreign,
+    /// The peer runs a release that this member refuses.
+    TooOld,
     /// The peer belongs to the cluster with this ID.
     OtherCluster(u64),
     /// The peer does not serve the native protocol. It may be etcd.
@@ -111,7 +114,8 @@ impl std::fmt::Display for DialError {
                 f.write_str("the peer was started with --force-new-cluster, which removed this member")
             }
             Self::Removed { by_force: None } => f.write_str("the member has been permanently removed from the cluster"),
-            Self::Foreign => f.write_str("the peer belongs to a different cluster history, or runs an older release"),
+            Self::Foreign => f.write_str("the peer belongs to a different cluster history"),
+            Self::TooOld => write!(f, "the peer runs a release older than {}", OLDEST_PEER.name),
             Self::OtherCluster(_) => f.write_str(CLUSTER_ID_MISMATCH),
             Self::NotCetera => f.write_str("HTTP status 404: the peer is not a Cetera member"),
             Self::Rejected(code, text) => write!(f, "HTTP status {code}: {text}"),
@@ -150,9 +154,9 @@ pub(super) async fn in_time(
         let (id, outbound) = tunnels.expect(hello.to);
         let inbound = request_body(url, &addresses, hello, history, (OPEN_HEADER, id)).await?;
         let outbound = outbound.await.map_err(io::Error::other)?;
-        let accepts_compression = inbound.accepts_compression;
+        let (accepts_compression, release) = (inbound.accepts_compression, inbound.release);
         let channel = Either::Right(Either::Left(tunnel::join(inbound, outbound, hello.read_timeout)));
-        Ok(Dialled { channel, accepts_compression })
+        Ok(Dialled { channel, accepts_compression, release })
     };
     within(hello.dial_timeout, opening).await.map_err(late)?
 }
@@ -199,15 +203,14 @@ async fn upgrade(
     }
     let named = response.header(HISTORY_HEADER).and_then(History::parse);
     match response.status {
-        // An older release does not check the history of the messages that it receives.
-        101 if named.is_none() && history.conflict_with(History::LEGACY).is_some() => Err(DialError::Foreign),
         101 => {
+            let release = Release::of_handshake(named.is_some(), response.header(FEATURE_LEVEL_HEADER));
             let accepts_compression = response.header(compression::HEADER.0) == Some(compression::HEADER.1);
             let channel = match connection.into_upgraded().await {
                 (stream, early) if early.is_empty() => Either::Left(stream),
                 (stream, early) => Either::Right(Either::Right(replaying(stream, early))),
             };
-            Ok(Some(Dialled { channel, accepts_compression }))
+            Ok(Some(Dialled { channel, accepts_compression, release }))
         }
         426 => Ok(None),
         // The response is a proxy's own, and does not say that the peer is down.
@@ -233,13 +236,16 @@ async fn request_body(
     tunnel: (&str, u64),
 ) -> Result<Inbound, DialError> {
     let mut connection = plain(url, addresses, hello, history).await?;
-    let id = format!("{:x}", tunnel.1);
-    let response = connection.get(PATH, &[(KIND_HEADER, hello.kind.name()), (tunnel.0, &id)]).await?;
+    let (id, level) = (format!("{:x}", tunnel.1), KNOWN_FEATURE_LEVEL.to_string());
+    let headers = [(KIND_HEADER, hello.kind.name()), (tunnel.0, &id), (FEATURE_LEVEL_HEADER, &level)];
+    let response = connection.get(PATH, &headers).await?;
     let (head, mut inlet) = response.into_parts();
-    let named = head.headers.get(HISTORY_HEADER).and_then(|value| History::parse(value.to_str().ok()?));
+    let header = |name| head.headers.get(name)?.to_str().ok();
+    let named = header(HISTORY_HEADER).and_then(History::parse);
     if head.status == 200 && named.is_some() {
-        let accepts_compression = head.headers.get(compression::HEADER.0).is_some_and(|it| it == compression::HEADER.1);
-        return Ok(Inbound { inlet, accepts_compression, _connection: connection });
+        let accepts_compression = header(compression::HEADER.0) == Some(compression::HEADER.1);
+        let release = Release::of_level(header(FEATURE_LEVEL_HEADER));
+        return Ok(Inbound { inlet, accepts_compression, release, _connection: connection });
     }
     let reason = reason(hello, async || inlet.read().await);
     Err(rejection(head.status.as_u16(), head.headers.contains_key("x-etcd-cluster-id"), named, history, reason).await)
@@ -294,6 +300,7 @@ fn introduction(url: &Url, hello: &Hello, history: History) -> Builder {
         .header("x-raft-to", format!("{:x}", hello.to))
         .header("x-peerurls", &hello.peer_urls)
         .header(HISTORY_HEADER, history.to_string())
+        .header(FEATURE_LEVEL_HEADER, KNOWN_FEATURE_LEVEL)
 }
 
 #[cfg(test)]

@@ -23,6 +23,8 @@ pub(super) struct Facts {
     pub(super) let_go: bool,
     /// Why this member must not join the cluster.
     pub(super) refused: Option<String>,
+    /// The peers whose release was too old when it was last checked.
+    pub(super) too_old: BTreeSet<u64>,
     /// The peer URLs of callers from the same cluster that this member did not list.
     pub(super) strangers: BTreeMap<u64, Vec<String>>,
 }

@@ -20,6 +20,7 @@
 //! - Messages of one kind to one peer arrive in the order the node produced them, or not at all.
 //! - A slow or dead peer uses a bounded amount of memory and does not delay other peers.
 //! - A proposal leaves this member at most once.
+//! - A peer whose release is known to be too old exchanges no messages or snapshots with this member.
 //! - A hop between threads carries a batch.
 
 #![forbid(unsafe_code)]
@@ -36,11 +37,11 @@ mod kind;
 pub mod metrics;
 mod net;
 mod one_way;
-mod outdated;
 mod probe;
 mod queue;
 mod race;
 mod receive;
+mod release;
 pub mod remote;
 mod stream;
 mod tunnel;
@@ -241,6 +242,11 @@ impl PeersHandle {
     /// Returns the peer URLs of the callers from this member's cluster that it did not list.
     pub fn stranger_urls(&self) -> Vec<String> {
         lock(&self.0.facts).strangers.values().flatten().cloned().collect()
+    }
+
+    /// Returns whether this member refuses a peer, because its release is too old.
+    pub fn refuses_old_peer(&self) -> bool {
+        !lock(&self.0.facts).too_old.is_empty()
     }
 
     /// Returns the reason, if any, why this member must not participate in its cluster.

@@ -8,6 +8,7 @@ mod exits;
 pub(crate) mod link;
 mod migration;
 pub(crate) mod snapshot;
+mod vetting;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +33,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::{JoinHandle, spawn_local};
 
 use self::link::{End, Link};
-use super::dial::{self, Channel, DialError, Hello};
+use super::dial::{Channel, DialError, Hello};
 use super::frame::Encoder;
 use super::http::{PeerHttp, REQUESTS_MAX};
 use super::kind::Kind;
@@ -237,6 +238,7 @@ impl Net {
         let Some(peer) = self.peers.borrow_mut().remove(&id) else { return };
         lock(&self.shared.0.outbox).queues.remove(&id);
         self.exits.forget(id);
+        lock(&self.shared.0.facts).too_old.remove(&id);
         log::info!("stopped remote peer", "remote-peer-id" = log::Hex(id));
         let this = Rc::clone(self);
         spawn_local(async move {
@@ -342,7 +344,7 @@ impl Net {
         let hello = self.hello(to, Kind::Snapshot);
         let mut last = io::Error::new(io::ErrorKind::NotFound, "the peer has no known URL");
         for url in self.urls_of(to) {
-            match dial::in_time(&url, &hello, self.history(), &self.tunnels).await {
+            match self.dial(&url, &hello).await {
                 Ok(dialled) => return Ok(dialled.channel),
                 Err(error) => last = io::Error::other(error.to_string()),
             }

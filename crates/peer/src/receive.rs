@@ -1,6 +1,5 @@
 //! Reads frames from an inbound connection and delivers them to the node, one event per read.
 
-use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -13,16 +12,14 @@ use super::frame::Splitter;
 use super::net::Net;
 use super::net::link::End;
 use crate::metrics::PEERS;
-use crate::outdated::is_client_request;
 
 /// How often the node hears of a frame that is still arriving.
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 /// A delivery ends at this size. One read may decode to much more, which must wait for the node like unread data.
 const DELIVERY_BYTES: u64 = 2 << 20;
 
-/// Reads until the connection ends, pausing while the node applies backpressure. `lacks_auth` says that the
-/// sender's release may check no permissions.
-pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, lacks_auth: &Cell<bool>, net: &Rc<Net>) -> End {
+/// Reads until the connection ends, pausing while the node applies backpressure.
+pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, net: &Rc<Net>) -> End {
     let mut splitter = Splitter::default();
     let counters = PEERS.of(from);
     let mut partial_since = None;
@@ -60,9 +57,6 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, lacks_aut
         } else if partial_since.get_or_insert_with(Instant::now).elapsed() >= PROGRESS_EVERY {
             partial_since = Some(Instant::now());
             net.tell(Event::PeerSending(from));
-        }
-        if lacks_auth.get() {
-            messages.retain(|message| !is_client_request(message));
         }
         if !messages.is_empty() {
             net.deliver(messages, bytes as usize).await;

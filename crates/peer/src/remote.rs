@@ -6,9 +6,6 @@ use std::time::Duration;
 use cetera_config::Url;
 use cetera_log as log;
 pub use cetera_net::http::Response;
-/// The name of [`Response`] in older releases.
-#[doc(hidden)]
-pub use cetera_net::http::Response as Answer;
 use cetera_net::http::{Failure, Request};
 use cetera_node::history::History;
 use cetera_state::member::{self, Member};
@@ -19,7 +16,7 @@ use crate::dial::{HISTORY_HEADER, REASON_BYTES_MAX};
 /// Enough for a list of a thousand members.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
-/// The `/version` response header that carries the member's highest supported feature level.
+/// Carries a member's highest supported feature level, in `/version` responses and in both halves of a handshake.
 pub const FEATURE_LEVEL_HEADER: &str = "x-cetera-feature-level";
 /// The `/version` response header that is present while the member's cluster is migrating from etcd.
 pub const MIGRATING_HEADER: &str = "x-cetera-migrating";

@@ -23,6 +23,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::race::race;
+use crate::release::Release;
 
 /// Carries the tunnel ID in the dialer's request.
 pub(crate) const OPEN_HEADER: &str = "x-cetera-tunnel";
@@ -54,6 +55,7 @@ impl Outbound {
 pub(crate) struct Inbound {
     pub(crate) inlet: Inlet,
     pub(crate) accepts_compression: bool,
+    pub(crate) release: Release,
     pub(crate) _connection: Connection,
 }
 

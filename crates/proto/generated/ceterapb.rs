@@ -442,10 +442,9 @@ pub struct PeerMessage {
     pub from: u64,
     #[prost(uint64, tag = "2")]
     pub to: u64,
-    /// Older releases send none. A message may consist of the stamp alone.
+    /// A message may consist of the stamp alone.
     #[prost(message, optional, tag = "8")]
     pub history: ::core::option::Option<HistoryStamp>,
-    /// Older releases send none.
     #[prost(message, optional, tag = "9")]
     pub disk: ::core::option::Option<DiskStatus>,
     #[prost(oneof = "peer_message::Body", tags = "3, 4, 5, 6, 7, 10, 11, 12, 13")]
@@ -467,7 +466,6 @@ pub mod peer_message {
         /// member that proposed it, even if a third member forwarded the proposal.
         #[prost(uint64, tag = "7")]
         ChangeRefused(u64),
-        /// Older releases ignore these four.
         #[prost(message, tag = "10")]
         Ping(super::Ping),
         #[prost(message, tag = "11")]
@@ -503,7 +501,7 @@ pub struct Pong {
     /// The sender's links to the voters and to the receiver.
     #[prost(message, repeated, tag = "5")]
     pub links: ::prost::alloc::vec::Vec<Link>,
-    /// Whether the sender would back up as the leader. Older releases omit this and the next field.
+    /// Whether the sender would back up as the leader.
     #[prost(bool, optional, tag = "6")]
     pub has_backup: ::core::option::Option<bool>,
     /// Whether it would compact automatically.
@@ -526,7 +524,7 @@ pub mod link {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
     #[repr(i32)]
     pub enum State {
-        /// The member has never answered a ping. It may run etcd or an older release.
+        /// The member has never answered a ping. It may run etcd.
         Unknown = 0,
         Up = 1,
         /// Pings are answered, but nothing arrives on the connection for log entries.
@@ -577,7 +575,7 @@ pub struct DiskStatus {
     /// Whether the sender's disk has no room for puts.
     #[prost(bool, tag = "3")]
     pub is_full: bool,
-    /// Older releases send none, and appends may omit it.
+    /// Appends may omit it.
     #[prost(message, optional, tag = "4")]
     pub room: ::core::option::Option<Room>,
 }
@@ -658,7 +656,7 @@ pub struct HistoryStamp {
     pub archived_term: u64,
     #[prost(uint64, tag = "13")]
     pub archived_index: u64,
-    /// The last term before `epoch` that has a request, and its last index. Older releases send neither.
+    /// The last term before `epoch` that has a request, and its last index.
     #[prost(message, optional, tag = "14")]
     pub earlier_epoch: ::core::option::Option<Epoch>,
     #[prost(uint64, tag = "15")]
@@ -683,7 +681,6 @@ pub struct StateReport {
     /// The sender has found that its state differs from that of the other members, and requests a snapshot.
     #[prost(bool, tag = "2")]
     pub fenced: bool,
-    /// Older releases send none.
     #[prost(message, optional, tag = "3")]
     pub membership: ::core::option::Option<MembershipSpan>,
 }
@@ -708,10 +705,10 @@ pub struct StateAt {
     pub finished: i64,
     #[prost(fixed64, tag = "3")]
     pub sum: u64,
-    /// Hash of everything that does not depend on the progress of compaction. Older releases send 0.
+    /// Hash of everything that does not depend on the progress of compaction.
     #[prost(fixed64, tag = "4")]
     pub outline: u64,
-    /// Revision of the last compaction request. Only meaningful with `outline`.
+    /// Revision of the last compaction request.
     #[prost(int64, tag = "5")]
     pub compacted: i64,
 }
@@ -759,7 +756,7 @@ pub struct SnapshotChunk {
     #[prost(bytes = "bytes", tag = "2")]
     pub data: ::prost::bytes::Bytes,
 }
-/// The receiver's first response. An older sender decodes it as a SnapshotPosition, and offers nothing.
+/// The receiver's first response.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotStart {
     #[prost(uint32, tag = "1")]

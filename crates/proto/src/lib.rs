@@ -34,7 +34,7 @@ pub mod ceterapb {
     }
 
     impl From<crate::raftpb::Message> for PeerMessage {
-        /// Wraps a Raft message without a stamp, as an older release does.
+        /// Wraps a Raft message without a stamp.
         fn from(message: crate::raftpb::Message) -> Self {
             Self::raft(message, None)
         }

@@ -1,7 +1,7 @@
 //! Carries the annotations of entries from the leader to its followers.
 //!
 //! `raftpb.Entry` is etcd's message and has no field for them. They travel in the `context` of an append instead, which
-//! etcd and older releases ignore.
+//! etcd ignores.
 
 use bytes::Bytes;
 use prost::Message as _;

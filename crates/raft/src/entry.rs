@@ -42,7 +42,7 @@ pub struct Entry {
     pub term: u64,
     pub kind: EntryKind,
     pub data: Bytes,
-    /// Opaque bytes that are stored and replicated with the entry, but that etcd and older releases do not see. See
+    /// Opaque bytes that are stored and replicated with the entry, but that etcd does not see. See
     /// [`crate::Group::annotate`].
     pub annotation: Bytes,
 }

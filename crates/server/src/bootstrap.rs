@@ -261,7 +261,6 @@ pub(crate) fn start_with(
         tick_ms: config.heartbeat_ms,
         peers,
         sync: !config.unsafe_no_fsync,
-        stay_awake: config.stay_awake,
         reserve_bytes: machine.budget().base,
         response_threads: machine.cores,
         logins: Arc::new(Logins::new(LoginOptions {

@@ -69,10 +69,6 @@ pub enum MemberEvent {
     Published(Result<(), String>),
 }
 
-/// The name of [`MemberEvent`] in older releases.
-#[doc(hidden)]
-pub use MemberEvent as Happening;
-
 /// A running member. Dropping it stops it and releases its threads, sockets and memory.
 pub struct Member {
     config: Config,
@@ -312,6 +308,9 @@ impl Member {
             let lacks_space = published.serves_unpublished() && self.place.as_ref().is_none_or(Place::is_confirmed);
             if !awaits_auth && (lacks_space || published.history.isolated || published.migrating && published.fenced) {
                 self.listen();
+            } else if !self.clients.is_empty() && self.lobby.is_none() && self.peers_handle.refuses_old_peer() {
+                // The member may never have a leader, and its status names the upgrade path. A failure is retried.
+                self.lobby = Lobby::for_clients(&self.clients, &self.overview, &self.config.access).ok();
             }
             // A joiner learns of the migration only from its first message.
             if let Some(vfs) = self.monitor_vfs.take_if(|_| published.migrating) {

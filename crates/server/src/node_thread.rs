@@ -131,8 +131,6 @@ pub struct NodeShell {
     pub peers: PeersHandle,
     /// False with `--unsafe-no-fsync`.
     pub sync: bool,
-    /// Ignored.
-    pub stay_awake: bool,
     /// See [`cetera_node::space::Budget::base`].
     pub reserve_bytes: u64,
     pub response_threads: usize,

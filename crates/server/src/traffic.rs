@@ -104,7 +104,7 @@ fn fetch(url: &str, path: &str, token: Option<&str>) -> Result<TopResponse, &'st
         match response.status {
             200 => return TopResponse::decode(&response.body[..]).map_err(|_| SILENT),
             403 => std::thread::sleep(DENIED_RETRY),
-            404 => return Err("it runs etcd or an older release"),
+            404 => return Err("it runs etcd"),
             _ => return Err(SILENT),
         }
     }

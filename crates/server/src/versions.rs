@@ -172,7 +172,7 @@ impl Monitor {
     }
 }
 
-/// Raises the feature level if an older release restored a permission with an empty key, and no member still runs that
+/// Raises the feature level if 0.1.0 restored a permission with an empty key, and no member still runs that
 /// release. Until then, the permission grants a range, as it does on those members.
 pub(crate) fn upgrade_permissions(proposer: &Proposer) {
     let published = proposer.node.published();

@@ -1,7 +1,7 @@
 //! Implements the Auth service: logins, and reading and changing users and roles.
 //!
 //! Queries are served from the local state after a read confirmation. Changes go through the Raft log, with passwords
-//! hashed beforehand. An older release would stop at such an entry, so the first change checks that the running
+//! hashed beforehand. Version 0.1.0a would stop at such an entry, so the first change checks that the running
 //! members support auth and raises the feature level in the log. Later changes skip that check, and so does a
 //! migrating cluster: all its members support auth, and raising the level would finalize it.
 

@@ -1,6 +1,6 @@
 //! Implements the Traffic service, a Cetera extension that ranks clients and prefixes, and sets limits on them.
 //!
-//! An older release would stop at an entry that sets a limit, so the first such entry is preceded by a check that the
+//! Version 0.1.x would stop at an entry that sets a limit, so the first such entry is preceded by a check that the
 //! running members support limits, and by an entry that raises the feature level. The allowance of a size limit needs a
 //! further level. If any member does not confirm that one, the limit is set without the allowance.
 

@@ -82,7 +82,7 @@ struct Meta {
     /// The value that [`State::hash`] must return after a restore.
     #[prost(fixed64, tag = "13")]
     hash: u64,
-    /// Older releases ignore these and write none.
+    /// 0.1.0a and 0.1.0b ignore these and write none.
     #[prost(message, repeated, tag = "14")]
     epochs: Vec<Epoch>,
     /// It is part of the hash, so older releases reject a checkpoint in which it is set.

@@ -4,7 +4,7 @@
 //! rolled back to old copies of its data directories, it commits new entries at indexes that another member has already
 //! applied, often in a term with the same number. Comparing epochs detects that.
 //!
-//! Epochs are not part of the state hash, because older releases neither compute nor keep them.
+//! Epochs are not part of the state hash, because a state from etcd, 0.1.0a or 0.1.0b has none.
 
 use cetera_proto::ceterapb::Epoch;
 
@@ -65,7 +65,7 @@ impl Epochs {
             .any(|own| own.term == theirs.term && differ(own, theirs))
     }
 
-    /// Returns the epoch of the last applied entry, unless the term began before an older release wrote the checkpoint.
+    /// Returns the epoch of the last applied entry, unless the term began before 0.1.0a or 0.1.0b wrote the checkpoint.
     pub fn current(&self) -> Option<Epoch> {
         self.0.last().copied()
     }

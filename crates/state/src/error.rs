@@ -102,7 +102,7 @@ pub enum Fatal {
         /// Its field number in `InternalRaftRequest`.
         field: u32,
     },
-    /// An older release logged a learner addition from etcd without the learner limit, which decides its outcome.
+    /// Version 0.1.0 logged a learner addition from etcd without the learner limit, which decides its outcome.
     #[error(
         "cannot determine the membership: entry {index} adds learner {learner:x} beside another learner, and \
          the release that logged it did not record whether --max-learners allowed that; no data was changed; \

@@ -9,7 +9,7 @@ use prost::Message;
 
 #[derive(Copy, Clone, Eq, Message, PartialEq)]
 pub struct EtcdFlags {
-    /// `--max-learners`, or `None` if the entry was logged by an older release and its outcome is unknown.
+    /// `--max-learners`, or `None` if the entry was logged by 0.1.0 and its outcome is unknown.
     #[prost(uint64, optional, tag = "1")]
     pub max_learners: Option<u64>,
     /// The minimum lease TTL in seconds. See [`crate::lease::lease_ttl_min`].

@@ -47,6 +47,14 @@ pub struct DowngradeInfo {
     pub target_version: String,
 }
 
+/// A release of Cetera.
+#[derive(Copy, Clone, Debug)]
+pub struct Release {
+    pub name: &'static str,
+    /// The highest level that it can apply.
+    pub feature_level: u64,
+}
+
 /// The highest feature level that this build can apply.
 ///
 /// - Level 0 is etcd's log format without auth requests.
@@ -60,6 +68,8 @@ pub struct DowngradeInfo {
 /// A member stops at an entry that it does not understand, so a new kind of entry, or a new meaning for one, needs the
 /// next level.
 pub const KNOWN_FEATURE_LEVEL: u64 = 6;
+/// The oldest release that a member accepts as a peer. A cluster on an older one must be upgraded to it first.
+pub const OLDEST_PEER: Release = Release { name: "0.3.0", feature_level: 6 };
 /// The lowest feature level at which users and roles may be changed.
 pub const AUTH_FEATURE_LEVEL: u64 = 2;
 /// The feature level that a restored cluster needs if it has a permission with an empty key.

@@ -324,7 +324,7 @@ fn holds_our_log(vfs: &dyn Vfs, member: &Path) -> bool {
     vfs.list(&dir).is_ok_and(|names| names.iter().filter(|name| is_wal_file(name)).any(is_ours))
 }
 
-/// Durably raises the format of `member` to [`COMPRESSED_FORMAT`], so that older releases refuse the directory.
+/// Durably raises the format of `member` to [`COMPRESSED_FORMAT`], so that 0.1.3 and earlier refuse the directory.
 ///
 /// This changes one byte in place, so concurrent calls are safe. A later call only syncs, and needs no free space.
 pub fn allow_compression(vfs: &dyn Vfs, member: &Path) -> Result<(), DataDirError> {

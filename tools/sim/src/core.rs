@@ -196,7 +196,7 @@ pub(crate) struct Core {
     pub(crate) faults_on: bool,
     /// Whether state reports between members are dropped, so that members cannot notice a divergence.
     pub(crate) drops_reports: bool,
-    /// Whether messages lose their sender's space budget, as if it ran an older release.
+    /// Whether messages lose their sender's space budget, as if it ran etcd.
     pub(crate) drops_budgets: bool,
     pub(crate) starts: u64,
     /// The number of snapshots that members installed.

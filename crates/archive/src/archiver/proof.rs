@@ -22,7 +22,7 @@ pub(super) struct Point {
     pub(super) mark: Mark,
     pub(super) epoch: Option<Epoch>,
     hash: Option<Hash>,
-    /// The last archived epoch that has a request, in place of the lineage that older releases did not record.
+    /// The last archived epoch that has a request, in place of the lineage that 0.1.0c did not record.
     anchor: Option<Epoch>,
 }
 

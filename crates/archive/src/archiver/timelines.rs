@@ -73,7 +73,7 @@ pub(super) fn survey(store: &dyn Store, published: &Published) -> Result<Survey,
 }
 
 pub(super) fn relation(timeline: &Timeline, published: &Published) -> Relation {
-    // The texts may differ, because not every member knows the origin of a history that an older release began.
+    // The texts may differ, because not every member knows the origin of a history that 0.1.0a or 0.1.0b began.
     let theirs = History::parse(&timeline.history).filter(|_| timeline.cluster_id.0 == published.cluster_id);
     match theirs.map(|theirs| theirs.conflict_with(published.history.history)) {
         Some(None) => Relation::Own,

@@ -81,7 +81,7 @@ impl Archive {
     }
 
     /// Returns the timelines that a restore of the latest state chooses from: the owner, and those that may take over
-    /// from it. In an archive that only older releases have written, these are all timelines.
+    /// from it. In an archive that only 0.1.3 and earlier have written, these are all timelines.
     pub fn contenders(&self) -> Vec<&Catalog> {
         if !self.catalogs.iter().any(|catalog| catalog.is_owner) {
             return self.catalogs.iter().collect();
@@ -114,7 +114,7 @@ impl Archive {
         let contenders = Succession::of(&claims).contenders;
         let Some((&newest, earlier)) = contenders.split_last() else { return 0 };
         let Claim { timeline, head, .. } = claims[newest];
-        // Older releases name no interval, and never take over. Without a head, assume the previous interval.
+        // 0.1.3 and earlier name no interval, and never take over. Without a head, assume the previous interval.
         let latest = contenders.iter().rev().find_map(|at| claims[*at].head);
         let Some(interval_ms) = latest.and_then(|head| head.interval_ms) else { return 0 };
         let Some(silence_ms) = earlier.iter().map(|at| silence_ms(claims[*at].head, interval_ms)).max() else {

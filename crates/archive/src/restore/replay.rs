@@ -86,7 +86,7 @@ pub(super) struct Replay<'a> {
     stop: Option<Seen>,
     overlaps: Overlaps,
     witnesses: Witnesses,
-    /// The annotation for entries that an older release archived without one.
+    /// The annotation for entries that 0.1.0 archived without one.
     assumed: Bytes,
 }
 

@@ -1,6 +1,6 @@
 //! Covers the conditions that no scenario holds a real process in, by editing the reports of a healthy cluster.
 
-use cetera_node::auto::{Listed, Phase, Report, Status, Survey, Topic, Warning};
+use cetera_node::auto::{Listed, Phase, Report, Silence, Status, Survey, Topic, Warning};
 use cetera_node::conditions::{Condition, Finding, Severity};
 
 /// Edits the reports of three members, of which the first leads.
@@ -34,8 +34,12 @@ pub(super) const CASES: &[(Condition, Cause)] = &[
         let member = &mut reports[0].members[1];
         (member.is_current, member.is_outpaced) = (false, true);
     }),
-    // This needs the binary of an older release.
-    (Condition::OlderProblem, |reports, _| reports[1].problem = "Its disk is slow.".to_owned()),
+    // This needs the binary of an old release. A stand-in for it is in `group/releases.rs`.
+    (Condition::MemberTooOld, |reports, _| {
+        let member = &mut reports[0].members[2];
+        (member.is_active, member.is_current) = (false, false);
+        reports[2] = Report { peer_urls: member.peer_urls.clone(), ..Report::default() };
+    }),
 ];
 
 fn report(id: u64) -> Report {
@@ -49,7 +53,11 @@ fn report(id: u64) -> Report {
 
 fn status(reports: &[Report]) -> Status {
     let mut survey = Survey::default();
-    reports[1..].iter().for_each(|it| survey.insert(it.peer_urls[0].clone(), Ok(it.clone())));
+    for report in &reports[1..] {
+        // A report without a member ID stands for a member that is too old.
+        let response = if report.member_id == 0 { Err(Silence::TooOld) } else { Ok(report.clone()) };
+        survey.insert(report.peer_urls[0].clone(), response);
+    }
     Status::of(&reports[0], &survey)
 }
 

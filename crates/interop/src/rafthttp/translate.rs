@@ -2,9 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::Bytes;
 use cetera_node::history::History;
-use cetera_node::node::BUSY_CONTEXT;
 use cetera_proto::ceterapb::{HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::{Entry, EntryType, Message, MessageType};
 use prost::encoding::{DecodeContext, decode_key, skip_field};
@@ -63,10 +61,6 @@ pub fn outbound(message: PeerMessage) -> Option<Message> {
         MessageType::MsgApp if message.entries.iter().any(finalizes) => return None,
         // A snapshot is valid only together with its database, on the snapshot endpoint.
         MessageType::MsgSnap => return None,
-        // etcd 3.7 reads every context as its own 64-bit counter, and panics on a shorter one.
-        MessageType::MsgHeartbeatResp if message.context == BUSY_CONTEXT => {
-            (message.context, message.index) = (Bytes::new(), 0)
-        }
         MessageType::MsgReadIndexResp => {
             if let [entry] = &mut message.entries[..]
                 && entry.data.len() == READ_ID_BYTES + size_of::<u64>()
@@ -124,10 +118,8 @@ mod tests {
         assert_eq!(sent(MessageType::MsgApp, &[&put, b""]), Some(message(MessageType::MsgApp, &[&put, b""])));
         assert_eq!(sent(MessageType::MsgSnap, &[]), None);
         assert_eq!(outbound(PeerMessage { body: Some(Body::ChangeRefused(1)), ..Default::default() }), None);
-        for (context, echoed) in [(BUSY_CONTEXT, &b""[..]), (b"12345678", b"12345678")] {
-            let response = Message { context: context.into(), ..message(MessageType::MsgHeartbeatResp, &[]) };
-            assert_eq!(outbound(response.into()).unwrap().context, echoed);
-        }
+        let response = Message { context: b"12345678"[..].into(), ..message(MessageType::MsgHeartbeatResp, &[]) };
+        assert_eq!(outbound(response.clone().into()), Some(response));
     }
 
     #[test]

@@ -311,5 +311,7 @@ impl Admission<'_> {
 
 pub(super) const OTHER_PROCESS: &str =
     "Another process responds at its peer URL. Check for a duplicate name, a duplicate address or a stale DNS record.";
-pub(super) const REPLICA_UNSUPPORTED: &str = "A read replica cannot join during a migration from etcd, or while a \
-    member runs a release without read replicas. Finish the migration with `cetera migrate finalize`, or the upgrade.";
+pub(super) const REPLICA_MIGRATING: &str =
+    "A read replica cannot join during a migration from etcd. Finish the migration with `cetera migrate finalize`.";
+pub(crate) const MIGRATING: &str = "Members do not join automatically during a migration from etcd. Remove any member \
+    that it replaces, add it manually, and start it with --initial-cluster-state=existing.";

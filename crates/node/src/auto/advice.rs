@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use super::report::{BackupEnd, Phase, Report, Silence, Survey};
+use super::report::{BackupEnd, Phase, Report, Survey};
 use crate::conditions::{Condition, Finding};
 
 /// Precedes the advice in an applicant's report.
@@ -59,14 +59,14 @@ pub(super) fn recovery_advice(reports: &[&Report], survey: &Survey) -> String {
             || backups().any(|backup| backup.compare(member) == Some(Ordering::Greater))
     };
     let listed = holders.iter().max_by_key(|it| it.rank()).into_iter().flat_map(|it| &it.members);
-    let uncompared = listed.clone().filter(|it| survey.of(&it.peer_urls) == Err(Silence::Unsupported));
+    let uncompared = listed.clone().filter(|it| survey.is_opaque(&it.peer_urls));
     let uncompared: Vec<String> = uncompared.map(|it| it.label()).collect();
     let recovery = match newest(&holders) {
         known if !uncompared.is_empty() => {
             let lost = known.filter(|it| it.is_lost).map(|it| format!("save a snapshot of {}, and then ", it.label()));
             format!(
-                "{}compare the members as in the recovery guide. The newest data may be on {}, where etcd or an older \
-                 release runs",
+                "{}compare the members as in the recovery guide. The newest data may be on {}, which cannot report \
+                 it to this release",
                 lost.unwrap_or_default(),
                 uncompared.join(" or ")
             )

@@ -7,8 +7,9 @@ use cetera_rng::Rng;
 use cetera_rng::member_id::{automatic_id, replica_id};
 use cetera_state::EMPTY_ORIGIN;
 use cetera_state::member::Member;
+use cetera_state::version::OLDEST_PEER;
 
-use super::admission::{JoinReply, OTHER_PROCESS, Outcome, Policy, REPLICA_UNSUPPORTED};
+use super::admission::{JoinReply, MIGRATING, OTHER_PROCESS, Outcome, Policy, REPLICA_MIGRATING};
 use super::advice::{NO_QUORUM, PREPARING, READY, recovery_advice};
 use super::compression::CompressionReport;
 use super::protection::check_founders;
@@ -300,16 +301,11 @@ impl Applicant {
                 other.label()
             ));
         }
-        let leader_report = leader.member(leader.leader).map(|it| survey.of(&it.peer_urls));
-        let is_unsupported = leader_report == Some(Err(Silence::Unsupported));
-        if self.plan.is_replica && (leader.is_migrating || !leader.knows_replicas || is_unsupported) {
-            return Err(REPLICA_UNSUPPORTED.to_owned());
-        }
         if leader.is_migrating {
-            return Err(MIGRATING.to_owned());
+            return Err(if self.plan.is_replica { REPLICA_MIGRATING } else { MIGRATING }.to_owned());
         }
         if leader.leader != leader.member_id {
-            return Err("It is waiting for the leader, which is unreachable or runs an older release.".to_owned());
+            return Err("It is waiting for the leader, which is unreachable.".to_owned());
         }
         self.report.joins = leader.cluster_id;
         Ok(Step::Join((*url).clone()))
@@ -317,8 +313,8 @@ impl Applicant {
 
     /// Explains why a read replica waits although no member has data.
     fn without_cluster(&self, survey: &Survey) -> &'static str {
-        match self.plan.members.iter().any(|member| survey.of(&member.peer_urls) == Err(Silence::Unsupported)) {
-            true => REPLICA_UNSUPPORTED,
+        match self.plan.members.iter().any(|member| survey.of(&member.peer_urls) == Err(Silence::Etcd)) {
+            true => REPLICA_MIGRATING,
             false => "It is a read replica, so it waits for a running cluster to join. Check --initial-cluster.",
         }
     }
@@ -365,9 +361,10 @@ impl Applicant {
         let archived =
             self.archived.iter().filter_map(|it| Some((label(&it.name, it.id), survey.of(&it.peer_urls).err()?)));
         match learned.chain(archived).min_by(|one, other| one.0.cmp(&other.0)) {
-            Some((name, Silence::Unsupported)) => Err(format!(
-                "It is waiting for {name}, which runs etcd or an older release and may have newer data than any \
-                 backup. Upgrade {name}, or restore a backup manually."
+            Some((name, Silence::Etcd | Silence::TooOld)) => Err(format!(
+                "It is waiting for {name}, which runs etcd or a release older than {}, and may have newer data than \
+                 any backup. Upgrade {name}, or restore a backup manually.",
+                OLDEST_PEER.name
             )),
             Some((name, Silence::Misdirected)) => Err(format!(
                 "It is waiting for {name}, which may have newer data than any backup. The process at its address \
@@ -386,6 +383,7 @@ impl Applicant {
     /// Returns the other listed members, if all of them describe the same new cluster.
     fn empty_peers<'a>(&self, survey: &'a Survey) -> Result<Vec<&'a Report>, String> {
         let (mut peers, mut problems) = (Vec::new(), Vec::new());
+        let too_old = format!("runs a release older than {0}, so upgrade its cluster to {0} first", OLDEST_PEER.name);
         for member in &self.plan.members {
             let problem = match survey.of(&member.peer_urls) {
                 Ok(report) if *member == self.plan.own && report.member_id == self.report.member_id => continue,
@@ -412,7 +410,8 @@ impl Applicant {
                     "is unreachable even from itself, so check its peer URL and certificates"
                 }
                 Err(Silence::Unreachable) => "is unreachable",
-                Err(Silence::Unsupported) => "runs etcd or an older release",
+                Err(Silence::Etcd) => "runs etcd",
+                Err(Silence::TooOld) => &too_old,
                 Err(Silence::Misdirected) => "responds with another peer URL than --initial-cluster lists",
             };
             problems.push(format!("{} {problem}", label(&member.name, member.id)));
@@ -445,5 +444,3 @@ const LOOKING: &str = "It is looking for its cluster.";
 const UNKNOWN_CALLER: &str = "It is waiting, because a member that --initial-cluster omits has called it, but is \
                               unreachable or does not report its state. Its log has that member's address. \
                               Make it reachable, upgrade it, or stop it.";
-const MIGRATING: &str = "Members do not join automatically during a migration from etcd. Remove any member that it \
-                         replaces, add it manually, and start it with --initial-cluster-state=existing.";

@@ -1,4 +1,6 @@
 //! Defines the report in which a process describes itself to the other members. It is sent as a protobuf message.
+//!
+//! Tag 28 of [`Report`] is reserved, because 0.3.0 still sends and reads it.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -88,16 +90,13 @@ pub struct Report {
     /// Whether an operator has asked it to force a new cluster. The shell sets this.
     #[prost(bool, tag = "27")]
     pub is_forcing: bool,
-    /// Whether its disk is full or hangs, so that writes cannot rely on it.
-    #[prost(bool, tag = "28")]
-    pub has_unfit_disk: bool,
-    /// Whether it has `--backup-url`. The shell sets this, and older releases omit it.
+    /// Whether it has `--backup-url`. The shell sets this.
     #[prost(bool, optional, tag = "29")]
     pub has_backup: Option<bool>,
     /// The same for `--backup-auto-restore`.
     #[prost(bool, optional, tag = "30")]
     pub has_auto_restore: Option<bool>,
-    /// Whether Kubernetes is terminating its pod. The shell sets this, and older releases omit it.
+    /// Whether Kubernetes is terminating its pod. The shell sets this.
     #[prost(bool, tag = "60")]
     pub is_terminating: bool,
 
@@ -110,7 +109,7 @@ pub struct Report {
     /// Whether it may replace a member that has the same name at another address.
     #[prost(bool, tag = "20")]
     pub may_displace: bool,
-    /// Whether it requires certificates from peers. Older releases omit the fields from here on.
+    /// Whether it requires certificates from peers.
     #[prost(bool, optional, tag = "31")]
     pub verifies_peers: Option<bool>,
     /// Whether all of its advertised client URLs use TLS.
@@ -122,7 +121,7 @@ pub struct Report {
     pub peer_exposure: i32,
     #[prost(enumeration = "Exposure", tag = "35")]
     pub client_exposure: i32,
-    /// Whether its release knows read replicas.
+    /// Always true for a member. A read replica that runs 0.3.0 does not join otherwise.
     #[prost(bool, tag = "36")]
     pub knows_replicas: bool,
     /// The outages that it can see coming. The shell sets this.
@@ -131,12 +130,12 @@ pub struct Report {
     /// Whether it is a voter with `--compact-when-full`. The shell sets this.
     #[prost(bool, tag = "38")]
     pub compacts_when_full: bool,
-    /// Absent if its release does not support compression.
     #[prost(message, optional, tag = "39")]
     pub compression: Option<CompressionReport>,
-    /// Its conditions. Older releases omit the fields from here on, and have only the first problem.
+    /// Its conditions.
     #[prost(message, repeated, tag = "40")]
     pub findings: Vec<Finding>,
+    /// Absent for an empty process. A member without it runs 0.2.0 or earlier.
     #[prost(uint64, optional, tag = "41")]
     pub db_bytes: Option<u64>,
     #[prost(uint64, optional, tag = "42")]
@@ -258,8 +257,9 @@ pub struct Listed {
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Silence {
     Unreachable,
-    /// etcd or an older release listens there.
-    Unsupported,
+    Etcd,
+    /// A member listens there, and its release is older than [`cetera_state::version::OLDEST_PEER`].
+    TooOld,
     /// The process there has other peer URLs, because a list or a DNS record is wrong.
     Misdirected,
 }
@@ -282,8 +282,13 @@ impl Survey {
     /// Returns the report from any of a member's URLs.
     pub fn of(&self, urls: &[String]) -> Result<&Report, Silence> {
         let responses = urls.iter().filter_map(|url| self.0.get(url));
-        let best = responses.min_by_key(|response| response.is_err());
+        let best = responses.min_by_key(|response| (response.is_err(), matches!(response, Err(Silence::Unreachable))));
         best.ok_or(Silence::Unreachable)?.as_ref().map_err(|silence| *silence)
+    }
+
+    /// Returns whether a member runs at `urls` that cannot describe its data to this one.
+    pub(super) fn is_opaque(&self, urls: &[String]) -> bool {
+        matches!(self.of(urls), Err(Silence::Etcd | Silence::TooOld))
     }
 
     pub fn reports(&self) -> impl Iterator<Item = (&String, &Report)> + Clone {
@@ -300,24 +305,13 @@ impl Report {
         self.findings.push(finding);
     }
 
-    /// Returns its conditions. Those of an older release are inferred from the other fields.
     pub fn conditions(&self) -> Conditions {
-        let inferred = [
-            (self.is_lost, Condition::DirectoryLost),
-            (self.is_stopped, Condition::Outdated),
-            (self.is_fenced, Condition::Fenced),
-            (self.has_unfit_disk, Condition::DiskStalled),
-            // Those releases tell a disk that hangs from a full one only in these words.
-            (self.problem.starts_with("Its disk hangs"), Condition::DiskHung),
-        ];
-        let inferred = inferred.into_iter().filter(|(holds, _)| *holds && self.findings.is_empty());
-        Conditions::default().with(self.findings.iter().filter_map(Finding::condition)).with(inferred.map(|(_, it)| it))
+        Conditions::default().with(self.findings.iter().filter_map(Finding::condition))
     }
 
     /// Returns what the status repeats of this report.
     pub(super) fn problems(&self) -> Vec<Finding> {
-        let older = self.findings.is_empty().then(|| Finding::new(Condition::OlderProblem, self.problem.clone()));
-        let findings = self.findings.iter().cloned().chain(older).filter(|finding| !finding.text.is_empty());
+        let findings = self.findings.iter().filter(|finding| !finding.text.is_empty()).cloned();
         findings.map(|it| Finding { text: format!("{} needs attention. {}", self.label(), it.text), ..it }).collect()
     }
 
@@ -358,17 +352,13 @@ impl Report {
 
     /// Returns whether this member has applied an entry that `other` has not.
     pub(super) fn has_applied_more_than(&self, other: &Report) -> bool {
-        let indexes = self.applied_index.zip(other.applied_index);
-        indexes.map_or(self.revision > other.revision, |(own, other)| own > other)
+        self.applied_index > other.applied_index
     }
 
     /// Returns whether this member has applied an entry that is not in the log of `other`.
     pub(super) fn has_applied_beyond_log_of(&self, other: &Report) -> bool {
-        let end = (other.last_term, other.last_index);
-        let is_beyond = match self.applied_term.zip(self.applied_index) {
-            Some((term, index)) => (term, index) > end || index > other.last_index,
-            None => (self.last_term, self.last_index) > end,
-        };
+        let (term, index) = (self.applied_term(), self.applied_index());
+        let is_beyond = (term, index) > (other.last_term, other.last_index) || index > other.last_index;
         is_beyond && self.has_applied_more_than(other)
     }
 

@@ -217,7 +217,7 @@ pub fn is_safe_to_be_ready(
     }
     match leader {
         Ok(leader) if missing.iter().any(|it| leader.member(it.id).is_some_and(|it| it.is_active)) => false,
-        Ok(_) | Err(Silence::Unsupported) if !is_auto => true,
+        Ok(_) | Err(Silence::Etcd) if !is_auto => true,
         _ => waited_ms >= READY_GRACE_MS,
     }
 }

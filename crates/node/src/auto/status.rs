@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use cetera_proto::etcdserverpb::AlarmType;
 use cetera_rng::member_id::is_automatic;
+use cetera_state::version::OLDEST_PEER;
 
 use super::advice::{NO_QUORUM, describe_conflict, last_copy_warning, recovery_advice};
 use super::notices;
@@ -81,7 +82,7 @@ impl Status {
         }
         reports.sort_by_key(|report| &report.name);
         let led = reports.iter().filter(|it| it.leader != 0 && (own.leader == 0 || it.shares_history(own)));
-        // A follower's view has to do if the leader runs etcd or an older release.
+        // A follower's view has to do if the leader runs etcd or does not respond.
         let is_usable = |it: &&&Report| {
             let leader = it.member(it.leader).map(|leader| survey.of(&leader.peer_urls));
             it.has_quorum || it.leader != it.member_id && leader.is_some_and(|response| response.is_err())
@@ -101,12 +102,14 @@ impl Status {
             let members = informed.members.iter().map(|member| {
                 let report = related.iter().copied().find(|report| report.member_id == member.id);
                 let is_down = member.is_disconnected && survey.of(&member.peer_urls) == Err(Silence::Unreachable);
-                let down = || is_down.then(|| about(Condition::MemberDown, member)).into_iter().collect();
-                MemberStatus::of(member, 0, report, &report.map_or_else(down, Report::problems))
+                let absence =
+                    is_down.then(|| about(Condition::MemberDown, member)).or_else(|| too_old(member, &survey));
+                MemberStatus::of(member, 0, report, &report.map_or_else(|| Vec::from_iter(absence), Report::problems))
             });
+            let refused = informed.members.iter().filter_map(|member| too_old(member, &survey)).collect();
             Status {
                 summary,
-                findings: [findings, forecasts].concat(),
+                findings: [findings, refused, forecasts].concat(),
                 members: members.collect(),
                 ..Status::default()
             }
@@ -135,7 +138,7 @@ impl Status {
         let (present, absent): (Vec<_>, Vec<_>) = voters.partition(|voter| {
             reports.iter().any(|it| it.member_id == voter.id && !it.is_lost)
                 || is_only_connected(own, voter, survey) && voter.id != own.member_id
-                || survey.of(&voter.peer_urls) == Err(Silence::Unsupported)
+                || survey.is_opaque(&voter.peer_urls)
         });
         let is_stuck = present.len() <= absent.len() || witness_of_loss(own, &reports, survey).is_some();
         own.member(own.member_id).is_some() && is_stuck && reports.iter().all(|it| it.leader == 0)
@@ -145,7 +148,7 @@ impl Status {
     /// so they only have to be part of a majority.
     pub fn has_quorum_elsewhere(own: &Report, survey: &Survey) -> bool {
         let mut peers = survey.reports().map(|(_, report)| report).filter(|it| it.member_id != own.member_id);
-        let runs_etcd = |member: &Listed| survey.of(&member.peer_urls) == Err(Silence::Unsupported);
+        let runs_etcd = |member: &Listed| survey.of(&member.peer_urls) == Err(Silence::Etcd);
         peers.any(|peer| peer.leader != 0 && peer.shares_history(own))
             || own.members.iter().any(runs_etcd) && !Status::is_majority_lost(own, survey)
     }
@@ -165,20 +168,18 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     let mut members = view.members.clone();
     members.sort_by_key(Listed::label);
     for member in members.iter_mut().filter(|_| !view.has_quorum) {
-        let is_other_program = survey.of(&member.peer_urls) == Err(Silence::Unsupported);
-        member.is_active = is_other_program
+        member.is_active = survey.of(&member.peer_urls) == Err(Silence::Etcd)
             || report_of(member).map_or_else(|| is_only_connected(view, member, survey), |report| report.leader != 0);
         member.is_current = member.is_active;
     }
     let conditions_of = |member: &Listed| {
         let report = report_of(member);
-        // The others know the disk of a member that runs an older release, or did not respond.
-        let others =
-            reports.iter().filter(|it| it.shares_history(view) && report.is_none_or(|own| own.db_bytes.is_none()));
+        // The others know the disk of a member that did not respond.
+        let others = reports.iter().filter(|it| it.shares_history(view) && report.is_none());
         let seen = others.filter_map(|it| it.member(member.id)).flat_map(|it| it.conditions().iter());
         report.map(|report| report.conditions()).unwrap_or_default().with(seen)
     };
-    let runs_etcd = |member: &Listed| view.is_migrating && survey.of(&member.peer_urls) == Err(Silence::Unsupported);
+    let runs_etcd = |member: &Listed| view.is_migrating && survey.of(&member.peer_urls) == Err(Silence::Etcd);
     let voters = members.iter().filter(|member| !member.is_learner);
     // The leader stays in contact with a voter whose disk hangs.
     let acknowledges = |voter: &&Listed| voter.is_active && !conditions_of(voter).any(|row| row.is_silent);
@@ -200,7 +201,9 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey, forecasts: &
     for member in &members {
         let report = report_of(member).copied();
         let mut found = report.map(Report::problems).unwrap_or_default();
-        if runs_etcd(member) && !member.is_active {
+        if let Some(finding) = too_old(member, survey) {
+            found.push(finding);
+        } else if runs_etcd(member) && !member.is_active {
             let text = format!(
                 "{} runs etcd, and does not respond to the leader. Check its disk and its log.",
                 member.label()
@@ -293,14 +296,15 @@ fn about(condition: Condition, member: &Listed) -> Finding {
     Finding::about(condition, &member.label(), member.id)
 }
 
+fn too_old(member: &Listed, survey: &Survey) -> Option<Finding> {
+    (survey.of(&member.peer_urls) == Err(Silence::TooOld)).then(|| about(Condition::MemberTooOld, member))
+}
+
 /// Describes the flags that a member lacks and one of `voters` has.
 fn describe_flags(member: &Listed, report: &Report, leads: bool, voters: &[&Report]) -> Vec<Finding> {
     let lacks =
         |has: fn(&Report) -> Option<bool>| has(report) == Some(false) && voters.iter().any(|it| has(it) == Some(true));
     let differs = |text: &str| Finding::new(Condition::FlagsDiffer, format!("{} lacks {text}", report.label()));
-    // Older releases neither announce their duties nor consider those of others.
-    let is_avoided = voters.iter().all(|it| it.has_compaction.is_some());
-    let placement = if is_avoided { " Leader placement avoids it." } else { "" };
     let (lacks_backup, mut findings) = (lacks(|it| it.has_backup), Vec::new());
     for (is_lacking, stopped, flag, done) in [
         (lacks_backup, Condition::BackupStopped, "--backup-url", "archived"),
@@ -310,7 +314,8 @@ fn describe_flags(member: &Listed, report: &Report, leads: bool, voters: &[&Repo
         if leads && (is_lacking || report.conditions().contains(stopped)) {
             findings.push(about(stopped, member));
         } else if is_lacking {
-            findings.push(differs(&format!("{flag}, so nothing is {done} while it leads.{placement}")));
+            findings
+                .push(differs(&format!("{flag}, so nothing is {done} while it leads. Leader placement avoids it.")));
         }
     }
     if !lacks_backup && lacks(|it| it.has_auto_restore) {
@@ -332,7 +337,7 @@ fn witness_of_loss<'a>(view: &Report, reports: &[&'a Report], survey: &Survey) -
         related.clone().filter(|it| it.missing_index > 0).max_by_key(|it| (it.missing_term, it.missing_index))?;
     let lacks = |voter: &Listed| match related.clone().find(|it| it.member_id == voter.id) {
         Some(it) => !it.is_fenced && (it.last_term, it.last_index) < (witness.missing_term, witness.missing_index),
-        None => survey.of(&voter.peer_urls) != Err(Silence::Unsupported) && !is_only_connected(view, voter, survey),
+        None => !survey.is_opaque(&voter.peer_urls) && !is_only_connected(view, voter, survey),
     };
     view.members.iter().filter(|it| !it.is_learner).all(lacks).then_some(witness)
 }
@@ -427,7 +432,8 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
         let problem = match survey.of(&voter.peer_urls) {
             _ if holders.clone().any(|it| it.member_id == voter.id && it.is_lost) => "has lost its data directory",
             _ if reports.iter().any(|it| it.member_id == voter.id && it.shares_history(newest)) => return None,
-            Err(Silence::Unsupported) => return None,
+            Err(Silence::Etcd) => return None,
+            Err(Silence::TooOld) => "is refused, because its release is too old",
             Err(_) if holders.clone().any(|it| is_only_connected(it, voter, survey)) => return None,
             Err(_) => "is down or unreachable",
             Ok(report) if report.phase() == Phase::Empty => "has lost its data, and cannot rejoin without a quorum",
@@ -438,20 +444,21 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     let mut findings: Vec<Finding> = voters.iter().filter_map(absence).map(outage).collect();
     findings.sort_by(|one, other| one.text.cmp(&other.text));
     let (up, total) = (voters.len() - findings.len(), voters.len());
+    let refused = voters.iter().filter_map(|voter| too_old(voter, survey)).count();
     findings.extend(problems);
     // A member that is behind does not name its leader.
     let follows = |it: &Report| {
         it.leader != it.member_id
             && !it.conditions().iter().any(|it| matches!(it, Condition::NoLeader | Condition::Electing))
     };
-    let has_etcd = voters.iter().any(|it| survey.of(&it.peer_urls) == Err(Silence::Unsupported));
+    let has_etcd = voters.iter().any(|it| survey.of(&it.peer_urls) == Err(Silence::Etcd));
     let is_led_by_etcd = has_etcd && holders.clone().all(follows);
     // A member that only refuses puts still votes, and commits deletes.
     let has_fault = |it: &Finding| match it.condition() {
         Some(Condition::DiskFull | Condition::DiskFullAlone) => false,
         // It still stores the leader's entries.
         Some(Condition::FencedMigrating) => !is_led_by_etcd,
-        Some(Condition::DiskSlow | Condition::OlderProblem) | None => true,
+        Some(Condition::DiskSlow) | None => true,
         Some(other) => other.row().is_unreliable,
     };
     let is_impaired = |voter: &&&Listed| {
@@ -489,6 +496,9 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     } else if up > total / 2 || total == 0 {
         findings.push(outage("If that lasts, check the network between the members, and their disks.".to_owned()));
         "The cluster is not available: it is electing a leader.".to_owned()
+    } else if up + refused > total / 2 {
+        // No data is lost, and the refused voters may be serving clients.
+        format!("The cluster is not available through this member: it must be upgraded to {} first.", OLDEST_PEER.name)
     } else {
         if own.is_replica() && holders.clone().all(Report::is_replica) {
             let text = "This is the view of a read replica, which may only be cut off. Check the voters first.";
@@ -550,7 +560,7 @@ mod tests {
         let foreign = Report { history_id: 8, last_term: 9, ..member(2, 0) };
         let sole = Report { members: member(1, 1).members[..1].to_vec(), ..member(1, 1) };
         let alarmed = Report { alarms: vec![AlarmType::Nospace as i32], ..member(1, 1) };
-        let unfit = |id| Report { has_unfit_disk: true, problem: "Its disk is full.".to_owned(), ..member(id, 1) };
+        let unfit = |id| Report { findings: vec![Finding::own(Condition::DiskStalled)], ..member(id, 1) };
         let archiving = |id, has| Report { has_backup: Some(has), ..member(id, 1) };
         let alone = |leader| {
             let mut report = member(1, leader);
@@ -575,7 +585,7 @@ mod tests {
             (vec![stalled(0), member(2, 0)], false, "log entries do not get through"),
             (vec![member(1, 1), hung(2), member(3, 1)], true, "cannot survive the failure"),
             (vec![member(1, 1), hung(2), hung(3)], false, "too many of its voting members need attention"),
-            (vec![member(1, 1), witness, member(3, 1)], false, "not available"),
+            (vec![member(1, 1), witness], false, "not available"),
             (vec![member(1, 1), full(2), member(3, 1)], true, "is available but degraded. 3 of 3"),
             (vec![member(1, 1), full(2), full(3)], true, "degraded: it lacks the disk space for puts"),
             (vec![alarmed], true, "The NOSPACE alarm"),
@@ -606,6 +616,23 @@ mod tests {
     }
 
     #[test]
+    fn members_that_are_too_old_call_for_an_upgrade_instead_of_a_recovery() {
+        let mut survey = Survey::default();
+        (2..=3).for_each(|id| survey.insert(format!("http://m{id}:1"), Err(Silence::TooOld)));
+        let mut own = member(1, 0);
+        own.members[1..].iter_mut().for_each(|other| other.is_disconnected = true);
+        let status = Status::of(&own, &survey);
+        assert!(!status.has_quorum && status.summary.contains("must be upgraded to 0.3.0 first"), "{status:?}");
+        assert_eq!(
+            Vec::from_iter(status.members.iter().map(|it| &it.state)),
+            ["ok", "member_too_old", "member_too_old"]
+        );
+        let details = status.details.concat();
+        assert!(details.contains("return them to their previous release") && !details.contains("lost"), "{details}");
+        assert!(!Status::is_majority_lost(&own, &survey));
+    }
+
+    #[test]
     fn a_member_whose_data_may_be_wrong_is_not_called_up_to_date() {
         let summary = |own: Report, others: [Report; 2]| {
             let mut survey = Survey::default();
@@ -632,7 +659,7 @@ mod tests {
     fn a_member_that_is_behind_etcd_members_does_not_claim_an_outage() {
         let mut own = Report { is_migrating: true, ..member(1, 0) };
         let mut survey = Survey::default();
-        (2..=3).for_each(|id| survey.insert(format!("http://m{id}:1"), Err(Silence::Unsupported)));
+        (2..=3).for_each(|id| survey.insert(format!("http://m{id}:1"), Err(Silence::Etcd)));
         for condition in [Condition::Stale, Condition::DiskBehind] {
             own.add(Finding::own(condition));
             let status = Status::of(&own, &survey);
@@ -650,7 +677,7 @@ mod tests {
         });
         let mut survey = Survey::default();
         survey.insert("http://m2:1".to_owned(), Ok(other));
-        survey.insert("http://m3:1".to_owned(), Err(Silence::Unsupported));
+        survey.insert("http://m3:1".to_owned(), Err(Silence::Etcd));
         let status = Status::of(&own, &survey);
         assert!(!status.is_healthy && status.summary.starts_with("The cluster has a leader"), "{status:?}");
     }

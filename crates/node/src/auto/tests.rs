@@ -143,7 +143,7 @@ fn a_read_replica_replaces_only_a_replica_or_an_unused_learner() {
 }
 
 #[test]
-fn a_read_replica_never_bootstraps_or_joins_an_older_release() {
+fn a_read_replica_never_bootstraps_or_joins_during_a_migration() {
     let decide = |survey: &Survey| {
         let (members, own, token) = ((1..=4).map(member).collect(), member(4), 0);
         let (may_bootstrap, was_removed, is_replica) = (true, false, true);
@@ -152,14 +152,12 @@ fn a_read_replica_never_bootstraps_or_joins_an_older_release() {
         format!("{:?} {}", applicant.decide(survey, 9), applicant.report().problem)
     };
     let mut etcd = Survey::default();
-    etcd.insert("http://m1".to_owned(), Err(Silence::Unsupported));
-    let current = Report { knows_replicas: true, ..report(1, 1) };
+    etcd.insert("http://m1".to_owned(), Err(Silence::Etcd));
     for (survey, expected) in [
         (Survey::default(), "Wait It is a read replica"),
         (etcd, "Wait A read replica cannot join"),
-        (survey(&[report(1, 1)]), "Wait A read replica cannot join"),
-        (survey(&[Report { is_migrating: true, ..current.clone() }]), "Wait A read replica cannot join"),
-        (survey(&[current]), "Join("),
+        (survey(&[Report { is_migrating: true, ..report(1, 1) }]), "Wait A read replica cannot join"),
+        (survey(&[report(1, 1)]), "Join("),
     ] {
         assert!(decide(&survey).starts_with(expected), "{}", decide(&survey));
     }
@@ -352,17 +350,14 @@ fn a_member_whose_disk_is_full_gets_no_quota_forecast() {
 
 #[test]
 fn a_member_without_its_directory_keeps_the_newest_copy() {
-    let own = Report { is_lost: true, needs_replacement: true, revision: 9, ..report(3, 0) };
-    let verdict = |own: &Report, revisions: [i64; 2]| {
-        let others = [1, 2].map(|id| Report { revision: revisions[id as usize - 1], ..report(id, 1) });
+    let own = Report { is_lost: true, needs_replacement: true, applied_index: Some(9), ..report(3, 0) };
+    let verdict = |own: &Report, applied: [u64; 2]| {
+        let others = [1, 2].map(|id| Report { applied_index: Some(applied[id as usize - 1]), ..report(id, 1) });
         review(own, &own.peer_urls, &survey(&others))
     };
     assert_eq!(verdict(&own, [8, 8]), Verdict::Stay);
     assert_eq!(verdict(&own, [9, 8]), Verdict::SetAside);
-    let behind = [1, 2].map(|id| Report { revision: 9, applied_index: Some(11), ..report(id, 1) });
-    let ahead = Report { applied_index: Some(12), ..own.clone() };
-    assert_eq!(review(&ahead, &own.peer_urls, &survey(&behind)), Verdict::Stay);
-    assert_eq!(verdict(&Report { is_fenced: true, ..own }, [8, 8]), Verdict::SetAside, "its revision may be wrong");
+    assert_eq!(verdict(&Report { is_fenced: true, ..own }, [8, 8]), Verdict::SetAside, "its data may be wrong");
 }
 
 #[test]
@@ -376,7 +371,7 @@ fn a_member_is_ready_once_the_cluster_can_lose_another() {
         (2, 1, Ok(false), true, 29_999, false),
         (2, 1, Ok(false), true, 30_000, true),
         (2, 1, Ok(false), false, 0, true),
-        (2, 1, Err(Silence::Unsupported), false, 0, true),
+        (2, 1, Err(Silence::Etcd), false, 0, true),
         (2, 1, Err(Silence::Unreachable), false, 0, false),
         (3, 2, Ok(true), true, 0, false),
         (4, 2, Ok(true), true, 0, false),
@@ -438,12 +433,15 @@ fn of_two_followers_that_cannot_reach_each_other_one_is_cut_off() {
 
 #[test]
 fn the_advice_recommends_the_newest_copy() {
-    let holder = |id, last_index| Report { last_term: 3, last_index, revision: last_index as i64, ..report(id, 0) };
+    let holder = |id, last_index| {
+        let (applied_term, applied_index) = (Some(3), Some(last_index));
+        Report { last_term: 3, last_index, applied_term, applied_index, revision: last_index as i64, ..report(id, 0) }
+    };
     let lost = |id, last_index| Report { is_lost: true, ..holder(id, last_index) };
     let empty = |backup| Report { has_backup: Some(true), backup, ..request("m3", "http://m3") };
     let end = |term, index| BackupEnd::of(&report(1, 0), term, index, index as i64);
     // The entries after the fifth have left the revision unchanged.
-    let applied = |index, it: Report| Report { revision: 5, applied_index: Some(index), applied_term: Some(3), ..it };
+    let applied = |index, it: Report| Report { revision: 5, applied_index: Some(index), ..it };
     let mut with_replica = holder(1, 9);
     with_replica.members.push(Listed { id: replica_id(4), is_learner: true, ..Listed::of(&member(4)) });
     for (one, other, text) in [
@@ -482,11 +480,11 @@ fn a_member_without_its_directory_does_not_speak_for_etcd_members() {
     own.add(Finding::own(Condition::DirectoryLost));
     own.members[1].is_disconnected = true;
     for (second, has_quorum, text) in [
-        (Silence::Unsupported, true, "Only the cluster's etcd members can tell"),
+        (Silence::Etcd, true, "Only the cluster's etcd members can tell"),
         (Silence::Unreachable, false, "The newest data may be on m1"),
     ] {
         let mut survey = Survey::default();
-        survey.insert("http://m1".into(), Err(Silence::Unsupported));
+        survey.insert("http://m1".into(), Err(Silence::Etcd));
         survey.insert("http://m2".into(), Err(second));
         let Status { summary, details, .. } = Status::of(&own, &survey);
         let status = format!("{summary} {details:?}");
@@ -573,7 +571,8 @@ fn sole_applicant() -> Applicant {
 fn a_wait_for_an_omitted_member_names_the_cause() {
     for (silence, text) in [
         (Silence::Unreachable, "Start m4"),
-        (Silence::Unsupported, "Upgrade m4"),
+        (Silence::Etcd, "Upgrade m4"),
+        (Silence::TooOld, "Upgrade m4"),
         (Silence::Misdirected, "another peer URL"),
     ] {
         let mut applicant = sole_applicant();

@@ -521,9 +521,10 @@ conditions! {
         scope: Scope::Cluster,
         ..DEGRADING
     },
-    OlderProblem = "older_problem" => Row {
-        message: "NAME runs a release without condition codes, and reports a problem.",
-        remedy: "The status repeats its words.",
+    MemberTooOld = "member_too_old" => Row {
+        message: "NAME runs a release older than OLDEST_PEER, so members with a release after OLDEST_PEER refuse it.",
+        remedy: "If those members have a quorum, upgrade it. Otherwise, return them to their previous release, and \
+            upgrade the whole cluster to OLDEST_PEER first.",
         scope: Scope::Cluster,
         ..DEGRADING
     },

@@ -139,8 +139,7 @@ impl Reports {
 
     pub(super) fn compaction_of(&self, member: u64, through: u64) -> i64 {
         let states = self.others.get(&member).into_iter().flat_map(|report| &report.states);
-        let compaction = |it: &StateAt| if it.outline == 0 { it.finished } else { it.compacted };
-        states.filter(|it| it.index <= through).map(compaction).max().unwrap_or(-1)
+        states.filter(|it| it.index <= through).map(|it| it.compacted).max().unwrap_or(-1)
     }
 
     /// Returns the most recent proof that `member` has the same state as this member.
@@ -164,7 +163,7 @@ impl Reports {
         let theirs = &self.others.get(&member)?.states;
         let pairs = self.samples().flat_map(|own| theirs.iter().map(move |it| (own, it)));
         let conclusive = pairs.filter(|(Sample { at, .. }, it)| {
-            at.index == it.index && (at.finished == it.finished || it.outline != 0 && at.outline != it.outline)
+            at.index == it.index && (at.finished == it.finished || at.outline != it.outline)
         });
         let (Sample { at, revision }, it) = conclusive.max_by_key(|(own, _)| own.at.index)?;
         Some(match is_equal(at, it) {
@@ -205,7 +204,7 @@ impl Reports {
         if is_injected(Bug::ComparedAtEqualCompactionOnly) {
             return sums;
         }
-        sums.max(self.compare_by(member_id, voters, |_, it| (it.outline != 0).then_some(it.outline)))
+        sums.max(self.compare_by(member_id, voters, |_, it| Some(it.outline)))
     }
 
     /// Returns the worst verdict at any index since a majority last agreed with this member. The dissenting members

@@ -25,7 +25,7 @@ impl HistoryFile {
         Self { vfs, member_dir: member_dir.to_owned() }
     }
 
-    /// Returns `None` if there is no such file: the directory is new, or an older release wrote it.
+    /// Returns `None` if there is no such file: the directory is new, or 0.1.0a or 0.1.0b wrote it.
     pub(crate) fn read(&self) -> io::Result<Option<History>> {
         let bytes = read_file(self.vfs.as_ref(), &self.member_dir.join(NAME)).map_err(|error| self.named(&error))?;
         let Some(bytes) = bytes else { return Ok(None) };

@@ -133,7 +133,7 @@ impl Peers {
             (false, true) if !may_adopt || self.has_lost_data() => Admission::Ignore,
             (false, true) => {
                 let origin = match self.history.origin {
-                    // The leader may be an older release, which does not always send a snapshot.
+                    // The log of a legacy history may lack restored data, and only a snapshot proves otherwise.
                     0 if theirs.is_legacy() => REPLAYED_ORIGIN,
                     0 => theirs.origin,
                     own => own,
@@ -165,7 +165,7 @@ impl Peers {
         let Some(stamp) = stamp.filter(|_| conflict.is_none()) else { return conflict };
         let contradicts = |epoch: Option<Epoch>, last_index: u64| {
             let Some(epoch) = epoch else { return false };
-            // A state from etcd or an older release has no epochs until the next term.
+            // A state from etcd, 0.1.0a or 0.1.0b has no epochs until the next term.
             let overlaps_term = state.epochs().current().is_none()
                 && (1..epoch.term).contains(&state.applied_term())
                 && epoch.first_index <= state.applied_index();

@@ -6,7 +6,7 @@ use cetera_bugs::{Bug, is_injected};
 use cetera_raft::Role;
 
 use super::{Mode, Node};
-use crate::auto::{Action, BackupEnd, CompressionReport, JoinReply, Listed, Phase, Releases, Report};
+use crate::auto::{Action, BackupEnd, CompressionReport, JoinReply, Listed, MIGRATING, Phase, Report};
 use crate::conditions::{Condition, Conditions, Finding};
 use crate::event::{Effects, Reply, Ticket};
 use crate::format::allows_compression;
@@ -77,7 +77,6 @@ impl Node {
             archived_index: end.map_or(0, |end| end.index).max(archived),
             is_stopped: self.stop().is_some(),
             needs_replacement: is_outgrown || self.standing == Standing::Reverted || self.disks.loss.is_some(),
-            has_unfit_disk: self.disks.is_full || self.disks.is_stalled,
             is_lost: self.disks.loss.is_some(),
             knows_replicas: true,
             has_compaction: Some(self.config.duties.compaction),
@@ -163,10 +162,13 @@ impl Node {
     /// Proposes the next change for an applicant, if there is one.
     pub(super) fn on_join(&mut self, ticket: Ticket, applicant: &Report, voters: &[Report], effects: &mut Effects) {
         self.auto.enter(self.group.term(), self.group.committed());
-        let action = self.releases().check_join(applicant).and_then(|()| match self.takes_actions() {
-            true => self.auto.admit(applicant, voters, &self.state, &self.progress()),
-            false => Err(JoinReply::in_progress()),
-        });
+        let action = if self.state.is_migrating() {
+            Err(JoinReply::refused(MIGRATING))
+        } else if self.takes_actions() {
+            self.auto.admit(applicant, voters, &self.state, &self.progress())
+        } else {
+            Err(JoinReply::in_progress())
+        };
         let reply =
             action.map(|action| self.propose_action(&action, effects)).err().unwrap_or_else(JoinReply::in_progress);
         effects.replies.push((ticket, Reply::Join(JoinReply { applicant: applicant.member_id, ..reply }.into())));
@@ -178,22 +180,10 @@ impl Node {
         let is_fenced = |id| self.health.is_known_fenced(id);
         if self.auto.sample(&self.as_leader.progress, self.group.committed(), self.now_ms, is_fenced)
             && let Some(action) = self.auto.review_learners(&self.state, |id| !self.conditions_of(id).is_unreliable())
-            && self.releases().allow_change(false)
+            && !self.state.is_migrating()
             && self.takes_actions()
         {
             self.propose_action(&action, effects);
-        }
-    }
-
-    fn releases(&self) -> Releases<'_> {
-        Releases {
-            member_id: self.config.member_id,
-            state: &self.state,
-            progress: self.progress(),
-            contacts: &self.contacts,
-            links: &self.links,
-            election_ms: self.config.election_ms,
-            now_ms: self.now_ms,
         }
     }
 

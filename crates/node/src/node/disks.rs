@@ -115,7 +115,7 @@ impl Node {
         }
         others.any(|voter| match self.disks.of(voter) {
             Some(disk) => u64::from(disk.latency_ms) * limits::HANDOVER_FACTOR <= own_ms,
-            // etcd and older releases report nothing, but the cluster may commit without this disk.
+            // etcd reports nothing, but the cluster may commit without this disk.
             None => self.group.committed() > self.group.durable_index() && own_ms >= self.config.request_timeout_ms(),
         })
     }

@@ -106,7 +106,7 @@ impl Node {
         {
             return false;
         }
-        // Listing alarms changes nothing, and older releases can apply it.
+        // Listing alarms changes nothing, and needs no feature level.
         let alarm = pb::AlarmRequest { action: AlarmAction::Get as i32, member_id: self.config.nonce, alarm: 0 };
         let request = pb::InternalRaftRequest { alarm: Some(Box::new(alarm)), ..Default::default() };
         let (_, request) = self.proposals.own_request(request);

@@ -171,8 +171,7 @@ impl Node {
             if self.on_link_message(from, body.as_ref(), effects) {
                 return;
             }
-            // Older releases do not report their disks.
-            self.contacts.heard(from, disk.is_none(), self.now_ms);
+            self.contacts.heard(from, self.now_ms);
             if self.peers.shows_missing_data(history.as_ref()) && !self.health.is_fenced() {
                 self.fence(Trust::Faulty, effects);
             }
@@ -202,7 +201,6 @@ impl Node {
             }
             Some(Body::Raft(message)) => {
                 self.yield_to(&message);
-                self.note_busy_member(&message);
                 self.group.step(message);
             }
             Some(Body::LeaseAsk(batch)) if is_member => self.on_forwarded_leases(from, batch, effects),

@@ -79,7 +79,6 @@ impl Node {
         }
         let Some((entry, deletions)) = self.apply_queue.end_step() else { return Ok(()) };
         let for_ms = stall_ms_max(deletions).max(self.config.tick_ms);
-        self.as_leader.busy_members.expect_apply(entry.index, for_ms, now_ms);
         self.lending.loan = Some(Loan { since_ms: now_ms, until_ms: now_ms + for_ms, postponed: Vec::new() });
         let is_awaited =
             self.state.request_id(entry.index, &entry.data).is_some_and(|id| self.proposals.is_awaited(id));

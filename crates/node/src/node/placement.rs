@@ -2,7 +2,7 @@
 //!
 //! A leader names its successor, and never merely steps down: when all members are impaired, an election only adds an
 //! outage. It marks the `MsgTimeoutNow` of an automatic transfer with one byte, the successor's streak. An unmarked
-//! transfer is an operator's choice. etcd and older releases also leave the transfer before a shutdown unmarked, so a
+//! transfer is an operator's choice. etcd also leaves the transfer before a shutdown unmarked, so a
 //! choice ends when the previous leader stops.
 
 use std::sync::Arc;
@@ -129,7 +129,7 @@ impl Node {
             // A stalled disk makes a poor leader even if no other is faster. Fenced voters are not candidates.
             conditions: Conditions::of_peer(disk, false, Some(0), self.config.election_ms),
             drops: topology.dropped_by(member),
-            has_known_duties: pong.is_some_and(|pong| pong.has_backup.is_some()),
+            has_known_duties: pong.is_some(),
             is_ready: false,
             lacks_space: member == self.config.member_id && self.space.is_running_out() && self.others_have_room(),
         }
@@ -154,7 +154,7 @@ impl Node {
     }
 
     fn disk_of(&self, voter: &MemberProgress) -> DiskStatus {
-        // etcd and older releases report nothing, but their acknowledgements may be ahead of this disk.
+        // etcd reports nothing, but its acknowledgements may be ahead of this disk.
         let estimate = || match voter.matched > self.group.durable_index() {
             true => u32::try_from(self.writes.age_after(voter.matched, self.now_ms)).unwrap_or(u32::MAX),
             false => self.disks.own().latency_ms,

@@ -269,10 +269,8 @@ impl Node {
         }
         let left = |voter| match self.space.others.get(&voter) {
             Some(room) => self.space.in_flight.left_of(room),
-            None if is_injected(Bug::UnknownBudgetBlocksWrites) => Admission::unknown(true, &self.space.account.budget),
-            None => {
-                Admission::unknown(self.disks.of(voter).is_some_and(|disk| disk.is_full), &self.space.account.budget)
-            }
+            None if is_injected(Bug::UnknownBudgetBlocksWrites) => Admission::default(),
+            None => Admission::UNKNOWN,
         };
         let mut running: Vec<_> = self.other_voters().map(left).chain([own]).collect();
         let mut admission = Admission::of_quorum(own, &mut running, self.quorum());
@@ -310,7 +308,7 @@ impl Node {
     }
 
     /// Like [`Node::admit_local`], for forwarded writes. The refusal is broadcast, because their sender may not be
-    /// their proposer. On etcd and older releases, they time out.
+    /// their proposer. On etcd, they time out.
     pub(super) fn admit_forwarded(&mut self, entries: &mut Vec<raftpb::Entry>, effects: &mut Effects) -> Footprint {
         let (mut admitted, mut refusal) = (Footprint::default(), Refusal::default());
         let Some(mut admission) = self.admission().filter(|_| self.leads()) else { return admitted };

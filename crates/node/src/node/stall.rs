@@ -1,19 +1,11 @@
-//! Discounts the time that members spend on applying many changes.
+//! Discounts the time that this member spends on applying many changes.
 //!
-//! The leader stops the lease clock while renewals cannot be processed: during a step of its own with many changes, and
-//! while a voter of an older release, which processes nothing during a bulk delete, reports one. A voter that replays a
-//! backlog does not count (see `busy.rs`).
+//! The leader stops the lease clock during a step with many changes, because it cannot process renewals then.
 //!
 //! Invariant: no more time is discounted than the apply can reasonably take.
 
-use cetera_proto::raftpb::{self, MessageType};
-
 use super::Node;
 use crate::limits;
-
-/// Marks the heartbeat response that an older release repeats during a long apply. Its `index` is the last entry that
-/// the sender is applying.
-pub const BUSY_CONTEXT: &[u8] = b"busy";
 
 /// Returns the longest time that applying this many changes can reasonably take, in milliseconds.
 pub(super) fn stall_ms_max(changes: u64) -> u64 {
@@ -21,22 +13,6 @@ pub(super) fn stall_ms_max(changes: u64) -> u64 {
 }
 
 impl Node {
-    /// Stops the lease clock for the last two ticks if `message` says that its sender is in a long apply. Such messages
-    /// come once per tick.
-    pub(super) fn note_busy_member(&mut self, message: &raftpb::Message) {
-        if message.r#type() != MessageType::MsgHeartbeatResp || message.context != BUSY_CONTEXT {
-            return;
-        }
-        let is_voter = self.state.membership().get(message.from).is_some_and(|member| !member.is_learner);
-        if is_voter && self.leads() && message.term == self.group.term() {
-            let span_ms =
-                self.as_leader.busy_members.grant(message.from, message.index, 2 * self.config.tick_ms, self.now_ms);
-            if span_ms > 0 {
-                self.leases.exclude(self.now_ms.saturating_sub(span_ms), self.now_ms);
-            }
-        }
-    }
-
     /// Records how long this step may have taken, judging by its changes and its `revoked` leases.
     pub(super) fn note_applied_changes(&mut self, revoked: u64) {
         let summaries = self.events.iter().filter_map(|event| event.large.as_ref()).map(|large| large.summary());

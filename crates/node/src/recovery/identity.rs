@@ -28,7 +28,7 @@ impl Found<'_> {
         random: u64,
     ) -> Result<History, StartError> {
         if let Some(history) = stored {
-            // The state may have been replaced by an older release, or just before a crash.
+            // The state may have been replaced by 0.1.0a or 0.1.0b, or just before a crash.
             let is_outdated = history.origin == REPLAYED_ORIGIN && self.has_received_snapshot();
             return Ok(if is_outdated { History { origin: 0, ..history } } else { history });
         }
@@ -43,7 +43,7 @@ impl Found<'_> {
         file.write(history).map(|()| history).map_err(storage)
     }
 
-    /// Only an older release publishes a member's attributes before the history has an ID. That happens if the member was
+    /// Only 0.1.0a and b publish a member's attributes before the history has an ID. That happens if the member was
     /// downgraded before it first reached its cluster.
     pub(super) fn after_replay(
         &self,
@@ -71,7 +71,7 @@ impl Found<'_> {
     }
 
     /// Returns whether the member ever led, followed or voted for another member. Without a history file, it did so in
-    /// an older release.
+    /// 0.1.0a or 0.1.0b.
     fn has_taken_part(&self, state: &State) -> bool {
         let has_followed = self.hard_state.term > BOOTSTRAP_TERM && self.hard_state.vote != self.member_id;
         has_followed || state.applied_term() > BOOTSTRAP_TERM || self.log.range().1 > bootstrap_end(self.log)

@@ -134,7 +134,7 @@ pub fn last_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<PathBuf>, Stri
 
 /// Returns whether a restore wrote the log in `wal_dir`, and no member has started on it since.
 pub fn is_unused_restore(vfs: &dyn Vfs, wal_dir: &Path) -> bool {
-    // Only a restore binds without a nonce. Older releases keep the stamp when they start, but advance the epoch.
+    // Only a restore binds without a nonce. 0.1.0a and 0.1.0b keep the stamp when they start, but advance the epoch.
     matches!(read_owner(vfs, wal_dir), Ok(Some(Owner { stamp: [1, 0], .. })))
         && Wal::inspect(vfs, wal_dir).is_ok_and(|log| log.epoch == 1)
 }

@@ -1,4 +1,4 @@
-//! Supplies the annotations for entries that an older release logged during a migration without any.
+//! Supplies the annotations for entries that 0.1.0 logged during a migration without any.
 //!
 //! That release decided a learner addition with its `--max-learners` of the moment, which may have changed since. The
 //! outcome is therefore never taken from the current flag. It follows from the rest of the log if possible, and

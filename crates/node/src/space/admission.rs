@@ -70,11 +70,8 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Returns the room of a member that reports none. The previous release says only whether it is full.
-    pub(crate) fn unknown(is_full: bool, budget: &Budget) -> Self {
-        let (put, rest) = if is_full { (0, budget.store_segment) } else { (UNLIMITED, UNLIMITED) };
-        Self { put, delete: rest, entry: rest }
-    }
+    /// The room of a member that has reported none, as etcd never does.
+    pub(crate) const UNKNOWN: Self = Self { put: UNLIMITED, delete: UNLIMITED, entry: UNLIMITED };
 
     /// Returns the room that a `quorum` of the `running` voters has, or that all have if they are fewer. The leader is
     /// one of them, and must be able to store the entries even if the others are a quorum.

@@ -87,8 +87,6 @@ pub(crate) struct Cluster {
     pub(crate) misses_reports: Option<usize>,
     /// This member neither sends nor receives state reports or annotations.
     pub(crate) etcd_member: Option<usize>,
-    /// Messages to and from this member lose the fields that an older release does not know.
-    pub(crate) older_release: Option<usize>,
     /// Whether all that one member has for another comes in one step, as over a connection.
     pub(crate) in_batches: bool,
     /// Snapshots under way, by sender.
@@ -178,7 +176,6 @@ impl Cluster {
             tamper: None,
             misses_reports: None,
             etcd_member: None,
-            older_release: None,
             in_batches: false,
             transfers: VecDeque::new(),
             lose_snapshots: false,
@@ -554,8 +551,7 @@ impl Cluster {
         if (is_etcd || self.misses_reports == Some(to)) && matches!(message.body, Some(Body::StateReport(_))) {
             return true;
         }
-        let is_older = self.older_release.is_some_and(|at| at == from || at == to);
-        if (is_etcd || is_older) && matches!(message.body, Some(Body::Ping(_) | Body::Pong(_) | Body::BulkPing(_))) {
+        if is_etcd && matches!(message.body, Some(Body::Ping(_) | Body::Pong(_) | Body::BulkPing(_))) {
             return true;
         }
         if is_etcd {
@@ -566,9 +562,6 @@ impl Cluster {
             && raft.r#type() == MessageType::MsgApp
         {
             raft.context.clear();
-        }
-        if is_older {
-            downgrade(&mut message);
         }
         let mut messages = vec![message];
         if self.in_batches {
@@ -819,14 +812,6 @@ fn write_over(message: &mut PeerMessage, from: &[u8], to: &[u8]) {
             data[at..at + to.len()].copy_from_slice(to);
             entry.data = data.into();
         }
-    }
-}
-
-fn downgrade(message: &mut PeerMessage) {
-    (message.history, message.disk) = (None, None);
-    if let Some(Body::StateReport(report)) = &mut message.body {
-        report.states.iter_mut().for_each(|state| (state.outline, state.compacted) = (0, 0));
-        report.membership = None;
     }
 }
 

@@ -475,11 +475,10 @@ fn a_damaged_member_with_unapplied_entries_is_not_taken_for_a_fork() {
 }
 
 #[test]
-fn upgraded_members_stay_one_cluster_with_an_older_release() {
+fn members_with_directories_from_before_histories_stay_one_cluster() {
     let mut cluster = Cluster::new(3);
     serve(&mut cluster, &[0, 1, 2], "a");
     (0..3).for_each(|at| cluster.forget_history(at));
-    cluster.older_release = Some(2);
     (0..3).for_each(|at| cluster.start(at));
     serve(&mut cluster, &[0, 1, 2], "b");
     run_unfenced(&mut cluster);

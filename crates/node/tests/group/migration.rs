@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use cetera_node::auto::{Phase, Report};
 use cetera_node::event::{Event, MigrationEvent, Rejection, Reply, Ticket};
 use cetera_node::history::History;
 use cetera_node::migration::{Agreement, Comparison};
@@ -80,6 +81,15 @@ fn finalize(cluster: &mut Cluster, members: &[u64]) {
 
 fn fenced(cluster: &Cluster) -> Vec<usize> {
     (0..3).filter(|at| cluster.published(*at).fenced).collect()
+}
+
+#[test]
+fn the_leader_admits_no_applicant_during_a_migration() {
+    let mut cluster = migrating(Some(2));
+    let applicant = Report { phase: Phase::Empty.into(), member_id: 7, ..Report::default() };
+    cluster.step(0, vec![Event::Join(Ticket { frontend: 0, slot: u64::MAX }, applicant.into())]);
+    let reply = cluster.reply(0, u64::MAX);
+    assert!(matches!(&reply, Some(Reply::Join(it)) if it.reason.contains("during a migration")), "{reply:?}");
 }
 
 #[test]

@@ -1,11 +1,9 @@
 //! Tests the choice of the leader. The simulator's `--networks` mode adds delays, thin links and read replicas.
 
 use cetera_node::Duties;
-use cetera_node::auto::{Phase, Report};
-use cetera_node::event::{Event, Reply, Ticket};
+use cetera_node::event::Event;
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType;
-use cetera_rng::member_id::replica_id;
 
 use crate::group::harness::{Cluster, TICK_MS, seconds};
 
@@ -190,17 +188,6 @@ fn a_preferred_member_in_a_crash_loop_leads_less_and_less_often() {
         cluster.tick(seconds(8));
     }
     assert!((3..=7).contains(&crashes_as_leader), "it led at {crashes_as_leader} of 30 crashes");
-}
-
-#[test]
-fn a_read_replica_is_refused_while_a_voter_runs_an_older_release() {
-    let mut cluster = with_priorities([9, 0, 0]);
-    cluster.etcd_member = Some(2);
-    cluster.tick(seconds(5));
-    let applicant = Report { phase: Phase::Empty.into(), member_id: replica_id(7), ..Report::default() };
-    cluster.step(0, vec![Event::Join(Ticket { frontend: 0, slot: 1 }, applicant.into())]);
-    let reply = cluster.reply(0, 1);
-    assert!(matches!(&reply, Some(Reply::Join(it)) if it.reason.contains("without read replicas")), "{reply:?}");
 }
 
 const BACKUP: Duties = Duties { backup: true, compaction: false };

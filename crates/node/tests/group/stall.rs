@@ -2,10 +2,7 @@
 
 use cetera_node::event::{Event, LeaseAccess, LeaseCheck, Reply, Ticket};
 use cetera_node::limits::{LONG_DELETIONS, STALL_CHANGES_PER_MS};
-use cetera_node::node::BUSY_CONTEXT;
-use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::etcdserverpb::{self as pb, request_op::Request};
-use cetera_proto::raftpb::{self, ConfChangeType, MessageType};
 
 use crate::group::harness::{Cluster, put, seconds};
 
@@ -241,37 +238,5 @@ fn background_work_resumes_wherever_a_long_apply_interrupts_it() {
         cluster.restart();
         cluster.tick(seconds(3));
         assert_eq!(cluster.published(only).state_hash, hash, "after {jobs} jobs");
-    }
-}
-
-#[test]
-fn only_a_current_voter_of_an_older_release_stops_the_lease_clock() {
-    for (is_learner, terms_ago, entries_ago) in [(false, 0, 0), (true, 0, 0), (false, 1, 0), (false, 0, 1)] {
-        let (mut cluster, leader) = filled(Cluster::new(3));
-        cluster.change(leader, ConfChangeType::ConfChangeAddLearnerNode, 3, false);
-        cluster.tick(2);
-        let learner = cluster.join();
-        release(&mut cluster);
-        let sender = if is_learner { learner } else { (leader + 1) % 3 };
-        cluster.grant(leader, 1, TTL);
-        commit(&mut cluster, leader, delete_for(10));
-        // Any message of the sender supplies the envelope.
-        cluster.read(sender);
-        let (mut busy, published) = (cluster.queue[0].clone(), cluster.published(leader));
-        busy.body = Some(Body::Raft(raftpb::Message {
-            r#type: MessageType::MsgHeartbeatResp as i32,
-            from: busy.from,
-            to: busy.to,
-            term: published.term - terms_ago,
-            index: published.applied_index - entries_ago,
-            context: BUSY_CONTEXT.into(),
-            ..Default::default()
-        }));
-        for _ in 0..seconds(3) {
-            cluster.queue.push_back(busy.clone());
-            cluster.tick(1);
-        }
-        let counts = !is_learner && terms_ago + entries_ago == 0;
-        assert_eq!(cluster.node(leader).state().leases().get(1).is_some(), counts);
     }
 }

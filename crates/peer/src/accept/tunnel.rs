@@ -1,6 +1,5 @@
 //! Serves the two requests that open a tunnel; see [`crate::tunnel`].
 
-use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use http::header::HeaderMap;
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, spawn_local};
 
-use super::{check, check_cluster, header, serve_peer};
+use super::{Caller, check, check_cluster, header, serve_peer};
 use crate::dial;
 use crate::kind::Kind;
 use crate::net::{Net, snapshot};
@@ -38,7 +37,7 @@ pub(super) async fn respond(
         let from = check_cluster(headers, false, net).map_err(owned)?;
         return net.tunnels.complete(from, id(RETURN_HEADER)?, hang_up).ok_or_else(|| owned(UNKNOWN_TUNNEL));
     }
-    let (from, kind) = check(headers, ip, net).map_err(owned)?;
+    let caller @ Caller { from, kind, .. } = check(headers, ip, net).await?;
     let inbound = call_back(from, kind, id(OPEN_HEADER)?, net).await.map_err(|error| {
         (StatusCode::BAD_GATEWAY, format!("the peer cannot connect back to the dialing member: {error}\n"))
     })?;
@@ -48,11 +47,10 @@ pub(super) async fn respond(
         let receiving = async {
             match kind {
                 Kind::Snapshot => snapshot::receive(stream, from, &net).await,
-                // Every release that opens tunnels checks permissions.
-                _ => receive(stream, from, &Cell::new(false), &net).await,
+                _ => receive(stream, from, &net).await,
             }
         };
-        serve_peer(from, kind, &net, receiving).await;
+        serve_peer(caller, &net, receiving).await;
     });
     Ok(body)
 }

@@ -33,6 +33,7 @@ use super::Net;
 use crate::dial::{self, DialError, Dialled, Hello};
 use crate::frame::{ALIVE, Parcel, skip};
 use crate::queue::{Queue, SLICES_MAX};
+use crate::race::race;
 use crate::stream::second_handle;
 
 /// The initial redial delay. It doubles after each failure.
@@ -130,7 +131,7 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
             urls.get(at % urls.len().max(1)).cloned()
         };
         let served = match &url {
-            Some(url) => match dial::in_time(url, &hello, net.history(), &net.tunnels).await {
+            Some(url) => match net.dial(url, &hello).await {
                 Ok(dialled) => {
                     net.exits.dial_took(peer, started.elapsed());
                     Ok(serve(&link, dialled, &hello, &net).await)
@@ -167,6 +168,7 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
                         error,
                         DialError::Removed { .. }
                             | DialError::Foreign
+                            | DialError::TooOld
                             | DialError::NotCetera
                             | DialError::OtherCluster(_)
                             | DialError::Rejected(..)
@@ -187,11 +189,12 @@ async fn serve(link: &Link, dialled: Dialled, hello: &Hello, net: &Net) -> Durat
     let (peer, kind, since) = (hello.to, hello.kind, Instant::now());
     net.identified(peer, Implementation::Cetera);
     net.dialled(peer, kind);
-    let Dialled { channel: stream, accepts_compression } = dialled;
+    let Dialled { channel: stream, accepts_compression, release } = dialled;
     let compression = accepts_compression.then(|| net.node.published().compression.clone());
     let connected = Connected::begin(link, second_handle(&stream), compression.unwrap_or_default());
     let tell = || net.tell(Event::PeerUnreachable(peer));
-    let end = Writer::new(link, stream, net.options.read_timeout / 3, net.options.write_timeout, &tell).await;
+    let writer = Writer::new(link, stream, net.options.read_timeout / 3, net.options.write_timeout, &tell);
+    let end = race(writer, net.until_too_old(peer, release)).await;
     drop(connected);
     net.dialled_ended(peer, kind, &end);
     since.elapsed()
@@ -220,6 +223,8 @@ pub(crate) enum End {
     Nonsense(String),
     /// The peer opened a newer connection of this kind.
     Superseded,
+    /// The peer runs a release that this member refuses.
+    TooOld,
 }
 
 impl End {
@@ -230,7 +235,7 @@ impl End {
             End::Broken(error) => {
                 error.kind() != io::ErrorKind::TimedOut && error.kind() != io::ErrorKind::HostUnreachable
             }
-            End::Stalled | End::Nonsense(_) | End::Superseded => false,
+            End::Stalled | End::Nonsense(_) | End::Superseded | End::TooOld => false,
         }
     }
 }
@@ -243,6 +248,7 @@ impl std::fmt::Display for End {
             End::Stalled => f.write_str("i/o timeout"),
             End::Nonsense(text) => f.write_str(text),
             End::Superseded => f.write_str("the peer reconnected"),
+            End::TooOld => DialError::TooOld.fmt(f),
         }
     }
 }

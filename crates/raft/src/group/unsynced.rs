@@ -75,7 +75,7 @@ impl Group {
     /// leader gets a receipt for each append until the first acknowledgement is durable, and then one for each part of
     /// its window. `bytes` is the size of the last append.
     ///
-    /// A receipt is a heartbeat response with the last index and its term. etcd and older releases ignore those fields.
+    /// A receipt is a heartbeat response with the last index and its term. etcd ignores those fields.
     pub(super) fn send_receipt(&mut self, bytes: u64) {
         let term = self.term();
         if self.first_ack.0 != term {

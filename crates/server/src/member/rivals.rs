@@ -76,8 +76,8 @@ fn find(own: &Report, own_urls: &[String], peers: &[String]) -> Option<String> {
     let mut running = 0;
     responses.into_iter().find_map(|((), url, response)| match response {
         Ok(peer) => is_rival(own, own_urls, &peer).then_some(url),
-        // etcd does not tell its peers whether it has a leader, so a running majority counts as a quorum.
-        Err((Silence::Unsupported, _)) => {
+        // These do not tell this member whether they have a leader, so a running majority counts as a quorum.
+        Err((Silence::Etcd | Silence::TooOld, _)) => {
             let (cluster_id, members) = remote::members(&url, REPORT_TIMEOUT).ok()?;
             if cluster_id == own.cluster_id {
                 return (members.len() == 1 && own.members.len() == 1).then_some(url);

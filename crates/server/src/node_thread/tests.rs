@@ -11,6 +11,7 @@ use cetera_net::clock;
 use cetera_node::event::{Proposal, Reply};
 use cetera_node::recovery::{self, Start, StartError};
 use cetera_proto::etcdserverpb::*;
+use cetera_services::test_frontend::MemoryFrontend;
 use cetera_services::transport::{CallId, Mail, Status};
 use cetera_state::member::Member;
 use cetera_storage::datadir::DataDir;
@@ -21,7 +22,6 @@ use prost::Message;
 
 use super::*;
 use crate::front::http1::Serving;
-use crate::front::memory::MemoryFrontend;
 use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::http::Endpoints;
 use crate::requests::RequestObserver;
@@ -127,7 +127,6 @@ impl TestMember {
             tick_ms: 10,
             peers: Default::default(),
             sync: true,
-            stay_awake: false,
             reserve_bytes,
             response_threads: 1,
             logins: Default::default(),

@@ -2,6 +2,7 @@
 
 mod fake;
 mod group;
+mod releases;
 
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;

@@ -64,7 +64,6 @@ fn fetch(url: &str, path: &str) -> Option<PeerWatches> {
     let response = remote::post_with_token(url, path, None, TIMEOUT).ok()?;
     match response.status {
         200 => WatchReport::decode(&response.body[..]).ok().map(PeerWatches::Reported),
-        404 => Some(PeerWatches::Older),
         410 => Some(PeerWatches::Absent),
         _ => None,
     }

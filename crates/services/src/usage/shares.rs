@@ -40,8 +40,6 @@ pub struct WatchReport {
 /// What a survey has learned about another member.
 pub enum PeerWatches {
     Reported(WatchReport),
-    /// It runs an older release, which may use its whole share.
-    Older,
     /// It is connected, but did not respond.
     Silent,
     /// It is down, stopping or unable to serve watches.
@@ -187,7 +185,6 @@ impl Usage {
             let counts = |column: fn(&WatchReport) -> &BTreeMap<u64, u32>| {
                 peers.iter().map(move |peer| match peer {
                     PeerWatches::Reported(report) => column(report).get(&id).copied().map_or(0, i64::from),
-                    PeerWatches::Older => limit,
                     PeerWatches::Silent | PeerWatches::Absent => 0,
                 })
             };

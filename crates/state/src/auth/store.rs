@@ -33,7 +33,7 @@ pub struct AuthStore {
     /// Whether etcd started the cluster's log. Granting a range then replaces all its duplicates.
     pub(super) from_etcd: bool,
     /// Whether a permission with an empty key grants nothing, as in etcd, whose old releases stored such permissions.
-    /// Older releases of Cetera grant a range for it in a restored cluster, so the entries that they applied must too.
+    /// Cetera 0.1.0 grants a range for it in a restored cluster, so the entries that it applied must too.
     ignores_empty_keys: bool,
 }
 
@@ -127,7 +127,7 @@ impl AuthStore {
         self.ignore_empty_keys();
     }
 
-    /// Returns the feature level that these users and roles need. Older releases would stop at the first login, or
+    /// Returns the feature level that these users and roles need. Cetera 0.1.0 would stop at the first login, or
     /// grant access for an empty key.
     pub fn required_feature_level(&self) -> u64 {
         if !self.from_etcd && self.roles.values().any(|role| role.iter().any(|granted| granted.key.is_empty())) {
@@ -183,7 +183,7 @@ impl AuthStore {
     }
 
     /// Returns whether the store has never changed. Such a store adds nothing to checkpoints or to the state hash,
-    /// which therefore match those of older releases without auth.
+    /// which therefore match those of 0.1.0a, which has no auth.
     pub(crate) fn is_pristine(&self) -> bool {
         !self.enabled && self.revision == FIRST_REVISION && self.users.is_empty() && self.roles.is_empty()
     }

@@ -1,6 +1,6 @@
 //! Tracks the memberships that a log could have produced, for replaying a backup archive.
 //!
-//! An older release decided learner additions with flags that it did not record. The replay follows both outcomes of
+//! Version 0.1.0 decided learner additions with flags that it did not record. The replay follows both outcomes of
 //! each addition, and the archived state hashes show which one happened.
 
 use std::collections::BTreeSet;

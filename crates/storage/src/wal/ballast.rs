@@ -9,7 +9,7 @@ use cetera_rng::Rng;
 
 use crate::vfs::Vfs;
 
-/// The name of a spare that no segment can become. Older releases remove the file at startup because of its length.
+/// The name of a spare that no segment can become. 0.2.0 and earlier remove the file at startup because of its length.
 pub(super) const NAME: &str = "spare-0000000000000000";
 /// Each piece is written back by itself, because btrfs frees only whole extents.
 const PIECES: u64 = 32;

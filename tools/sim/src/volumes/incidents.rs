@@ -22,7 +22,7 @@ pub(super) const MENU: [(&str, Incident); 11] = [
     ("tight-compaction", Volumes::tight_compaction),
     ("tight-snapshot", Volumes::tight_snapshot),
     ("failed-syncs", Volumes::failed_syncs),
-    ("older-voters", Volumes::older_voters),
+    ("unreported-room", Volumes::unreported_room),
 ];
 
 impl Volumes {
@@ -157,8 +157,8 @@ impl Volumes {
         self.await_expiry()
     }
 
-    /// Removes the budget from every member's messages, so that the leader sees followers of an older release.
-    fn older_voters(&mut self) -> Step {
+    /// Removes the budget from every member's messages, so that the leader knows as little as of etcd members.
+    fn unreported_room(&mut self) -> Step {
         self.script.world.core.drops_budgets = true;
         let load = self.draw_load()?;
         self.write(load, WAL_SEGMENT_BYTES)?;

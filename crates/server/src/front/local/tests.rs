@@ -138,7 +138,6 @@ fn local_calls_behave_like_client_calls() {
         tick_ms: 10,
         peers: Default::default(),
         sync: true,
-        stay_awake: false,
         reserve_bytes: 0,
         response_threads: 1,
         logins: Default::default(),

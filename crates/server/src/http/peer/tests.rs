@@ -68,7 +68,6 @@ impl TestMember {
             tick_ms: 10,
             peers: Default::default(),
             sync: true,
-            stay_awake: false,
             reserve_bytes: 0,
             response_threads: 1,
             logins: Default::default(),

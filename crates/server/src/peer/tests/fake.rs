@@ -9,7 +9,12 @@ use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType;
 
 use super::TEST_TIMEOUT;
+use super::group::CLUSTER_ID;
 use crate::peer::frame::{Encoder, Splitter};
+
+/// The headers with which this release identifies itself in a handshake.
+pub(super) const HISTORY: &str = "x-cetera-history: 0-1-0\r\n";
+pub(super) const LEVEL: &str = "x-cetera-feature-level: 6\r\n";
 
 /// Accepts all connections and records their messages.
 pub(super) struct Fake {
@@ -22,31 +27,51 @@ struct Received {
     messages: Vec<PeerMessage>,
     /// Connections that are not being read yet.
     unread: Vec<TcpStream>,
+    /// The number of bytes that each closed connection carried.
+    closed: Vec<usize>,
+    /// The feature level in a `/version` response, or `None` to leave the request unanswered.
+    level: Option<u64>,
+    unanswered: Vec<TcpStream>,
 }
 
 impl Fake {
     pub(super) fn listen(listener: TcpListener) -> Fake {
-        Self::start(listener, true)
+        Self::start(listener, true, format!("{HISTORY}{LEVEL}"), None)
     }
 
     /// Accepts connections but does not read from them.
     pub(super) fn listen_only(listener: TcpListener) -> Fake {
-        Self::start(listener, false)
+        Self::start(listener, false, format!("{HISTORY}{LEVEL}"), None)
     }
 
-    fn start(listener: TcpListener, reads: bool) -> Fake {
+    /// Stands in for a release with these `handshake` headers and this feature level.
+    pub(super) fn listen_as(listener: TcpListener, handshake: &str, level: Option<u64>) -> Fake {
+        Self::start(listener, true, handshake.to_owned(), level)
+    }
+
+    pub(super) fn set_level(&self, level: u64) {
+        self.received.0.lock().expect("no panic").level = Some(level);
+    }
+
+    fn start(listener: TcpListener, reads: bool, handshake: String, level: Option<u64>) -> Fake {
         listener.set_nonblocking(false).expect("blocking");
-        let received = Arc::new((Mutex::new(Received::default()), Condvar::new()));
+        let received = Arc::new((Mutex::new(Received { level, ..Received::default() }), Condvar::new()));
         let fake = Fake { received: received.clone() };
         std::thread::spawn(move || {
             while let Ok((mut stream, _)) = listener.accept() {
-                head(&mut stream);
-                stream
-                    .write_all(
-                        b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: cetera-peer/1\r\n\r\n",
-                    )
-                    .expect("answered");
+                let request = head(&mut stream);
                 let mut all = received.0.lock().expect("no panic");
+                // The member may have given up, so a write can fail.
+                if !request.starts_with("GET /cetera/peer ") {
+                    let headers = format!("x-etcd-cluster-id: {CLUSTER_ID:x}\r\nx-cetera-feature-level");
+                    match all.level {
+                        Some(level) => _ = write!(stream, "HTTP/1.1 200 OK\r\n{headers}: {level}\r\n\r\n"),
+                        None => all.unanswered.push(stream),
+                    }
+                    continue;
+                }
+                let upgrade = "Connection: Upgrade\r\nUpgrade: cetera-peer/1";
+                let _ = write!(stream, "HTTP/1.1 101 Switching Protocols\r\n{upgrade}\r\n{handshake}\r\n");
                 all.connections += 1;
                 received.1.notify_all();
                 if reads {
@@ -84,6 +109,13 @@ impl Fake {
 
     pub(super) fn wait_for_connections(&self, count: usize) {
         self.wait("connections", |received| (received.connections >= count).then_some(()));
+    }
+
+    /// Waits until the member has closed `count` connections, and returns the bytes that it sent on them.
+    pub(super) fn bytes_of_closed(&self, count: usize) -> usize {
+        self.wait("closed connections", |received| {
+            (received.closed.len() >= count).then(|| received.closed.iter().sum())
+        })
     }
 
     pub(super) fn wait_for_messages(&self, count: usize) {
@@ -126,8 +158,9 @@ fn is(message: &PeerMessage, kind: MessageType) -> bool {
 
 fn read(mut stream: TcpStream, received: &(Mutex<Received>, Condvar)) {
     let mut splitter = Splitter::default();
-    let mut piece = vec![0; 1 << 16];
+    let (mut piece, mut bytes) = (vec![0; 1 << 16], 0);
     while let Ok(count @ 1..) = stream.read(&mut piece) {
+        bytes += count;
         splitter.space().extend_from_slice(&piece[..count]);
         let mut all = received.0.lock().expect("no panic");
         while let Some(message) = splitter.next().expect("good frames") {
@@ -138,6 +171,8 @@ fn read(mut stream: TcpStream, received: &(Mutex<Received>, Condvar)) {
             }
         }
     }
+    received.0.lock().expect("no panic").closed.push(bytes);
+    received.1.notify_all();
 }
 
 pub(super) fn frames(messages: &[PeerMessage]) -> Vec<u8> {

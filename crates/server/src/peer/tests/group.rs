@@ -21,6 +21,7 @@ use cetera_storage::wal::WalOptions;
 use cetera_tls::Tls;
 use prost::Message as _;
 
+use super::fake::{HISTORY, LEVEL};
 use super::{TEST_TIMEOUT, wait_for};
 use crate::http::peer::PeerEndpoints;
 use crate::node_thread::{NodeHandle, NodeShell, NodeThreads, spawn};
@@ -29,7 +30,7 @@ use crate::peer::PATH;
 use crate::peer::{PeerListener, PeerOptions, Peers, PeersHandle};
 use crate::rpc::{RequestIds, Settings};
 
-const CLUSTER_ID: u64 = 0x4d;
+pub(super) const CLUSTER_ID: u64 = 0x4d;
 
 #[derive(Copy, Clone)]
 pub(super) enum Timing {
@@ -146,7 +147,6 @@ impl Group {
             tick_ms,
             peers: peers.clone(),
             sync: true,
-            stay_awake: false,
             reserve_bytes: 0,
             response_threads: 1,
             logins: Default::default(),
@@ -268,7 +268,8 @@ impl Group {
         format!(
             "GET {PATH} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: cetera-peer/1\r\nX-Cetera-Stream: {}\r\n\
              X-Server-From: {from:x}\r\nX-Server-Version: 3.7.1\r\nX-Min-Cluster-Version: 3.0.0\r\n\
-             X-Etcd-Cluster-ID: {CLUSTER_ID:x}\r\nX-Raft-To: 1\r\nX-PeerURLs: http://127.0.0.1:1\r\n\r\n",
+             X-Etcd-Cluster-ID: {CLUSTER_ID:x}\r\nX-Raft-To: 1\r\nX-PeerURLs: http://127.0.0.1:1\r\n\
+             {HISTORY}{LEVEL}\r\n",
             kind.name()
         )
     }
