@@ -4,8 +4,8 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
-use cetera_server::config::{Config, Url};
-use cetera_server::flags::{Stop, go_duration, parse_duration};
+use cetera_config::flags::{Stop, go_duration, parse_duration};
+use cetera_config::{Config, Url};
 
 use crate::input::Input;
 

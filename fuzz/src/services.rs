@@ -6,19 +6,19 @@ use std::rc::Rc;
 use std::sync::{Arc, Once};
 
 use bytes::Bytes;
+use cetera_log as log;
 use cetera_node::event::{Event, Ticket};
 use cetera_node::{Fatal, Published};
 use cetera_proto::etcdserverpb::{self as pb, PutRequest, RangeRequest, RangeResponse};
 use cetera_proto::services::{Kind, METHODS, Method, MethodId};
 use cetera_proto::{ceterapb, health, v3electionpb, v3lockpb};
-use cetera_server::front::memory::MemoryFrontend;
-use cetera_server::log;
 use cetera_server::node_thread::{Work, WorkKind};
 use cetera_server::rpc::status::Error;
 use cetera_server::rpc::watch::WatchService;
 use cetera_server::rpc::{NodeAccess, RequestIds, RpcServices, Settings};
-use cetera_server::transport::{CallId, CallMetadata, Mail};
 use cetera_services::hub::HubOptions;
+use cetera_services::test_frontend::MemoryFrontend;
+use cetera_services::transport::{CallId, CallMetadata, Mail};
 use cetera_storage::vfs::MemoryVfs;
 use prost::Message;
 

@@ -26,7 +26,7 @@ pub use self::{
     archive::{Archive, Gap, gaps, time_text},
     fork::find_fork,
     member::{Created, create_member, create_member_at, create_member_from},
-    reader::{Counts, Observer, Phase, Reader, TEMP_DIR_ADVICE},
+    reader::{Counts, Observer, Phase, Reader},
     select::Target,
     verify::{Verified, verify},
 };

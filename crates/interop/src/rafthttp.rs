@@ -11,9 +11,6 @@ mod codec;
 mod outlet;
 mod translate;
 
-/// The name of [`RequestError`] in older releases.
-#[doc(hidden)]
-pub use self::client::RequestError as Refusal;
 pub use self::client::{Caller, Connection, Inlet, RequestError};
 pub use self::codec::{DecodeError, Decoder, MESSAGE_BYTES_MAX, StreamKind};
 pub use self::outlet::{Outlet, OutletBody};

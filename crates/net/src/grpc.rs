@@ -9,18 +9,6 @@ use cetera_proto::wire::grpc_unit_ns;
 use flate2::read::MultiGzDecoder;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-/// The numbers of some gRPC codes, for programs written against older releases. They compare equal to [`Code`]s.
-#[doc(hidden)]
-pub mod code {
-    pub const CANCELED: u32 = 1;
-    pub const INVALID_ARGUMENT: u32 = 3;
-    pub const DEADLINE_EXCEEDED: u32 = 4;
-    pub const RESOURCE_EXHAUSTED: u32 = 8;
-    pub const UNIMPLEMENTED: u32 = 12;
-    pub const INTERNAL: u32 = 13;
-    pub const UNAVAILABLE: u32 = 14;
-}
-
 /// Splits a byte stream into messages. A message that arrives in one chunk is not copied.
 #[derive(Debug)]
 pub struct Assembler {

@@ -93,13 +93,6 @@ impl Code {
     }
 }
 
-/// Compares with a code's number, which is how older releases stored the code of a [`FrameError`].
-impl PartialEq<u32> for Code {
-    fn eq(&self, number: &u32) -> bool {
-        *self as u32 == *number
-    }
-}
-
 impl fmt::Display for Code {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)

@@ -46,7 +46,6 @@ use cetera_proto::cause::Cause;
 use cetera_proto::services::Kind;
 use cetera_services::budget::Budget;
 use cetera_services::status::{Code, other};
-pub use cetera_services::test_frontend as memory;
 use cetera_services::transport::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
 use cetera_services::usage::LimitKind;
 

@@ -1,6 +1,6 @@
 //! Runs a Cetera member: frontend threads, node threads, HTTP endpoints, metrics and the program that starts them.
 //!
-//! This crate is internal to Cetera, except for its entry points; see `docs/reference/stability.md`.
+//! This crate is internal to Cetera; see `docs/reference/stability.md`.
 //!
 //! This crate connects the I/O-free `cetera-node` and `cetera-services` to sockets, threads and clocks. Configuration,
 //! logging, the peer transport and sockets are separate crates.
@@ -44,13 +44,3 @@ pub mod versions;
 pub use self::http::http_paths;
 pub use program::main;
 pub use program::show::main as show_config;
-
-// Older releases defined these here.
-#[doc(hidden)]
-pub use {
-    cetera_config::{self as config, flags},
-    cetera_log as log,
-    cetera_net::{clock, open_files, tls},
-    cetera_peer::inquiry,
-    cetera_services::{transport, transport as seam},
-};

@@ -12,10 +12,6 @@ use prost::Message as _;
 
 use crate::node_thread::NodeHandle;
 
-/// The former name of [`ProposeError`].
-#[deprecated(note = "renamed to `ProposeError`")]
-pub type Failed = ProposeError;
-
 /// Proposes entries for this member.
 #[derive(Clone)]
 pub struct Proposer {

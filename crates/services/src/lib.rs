@@ -67,20 +67,6 @@ pub use self::logins::{LoginOptions, Logins, Signer, Tokens};
 pub use self::maintenance::storage_version;
 pub use self::revision_times::{RevisionSample, RevisionTimes};
 pub use self::settings::{ResponseSizes, Settings};
-/// The name of [`transport`] in older releases.
-#[doc(hidden)]
-pub use self::transport as seam;
-// The paths of these items in older releases.
-#[doc(hidden)]
-pub use {
-    self::test_frontend as memory,
-    cetera_bolt::export::tables as snapshot_tables,
-    cetera_formats::{Url, UrlExtras},
-};
-
-/// The name of `Version::CLUSTER_MIN` in older releases.
-#[doc(hidden)]
-pub const CLUSTER_VERSION_MIN: cetera_state::version::Version = cetera_state::version::Version::CLUSTER_MIN;
 
 #[cfg(test)]
 mod tests;

@@ -31,5 +31,5 @@ pub use generated::Generated;
 pub use issue::issue;
 pub use notice::{Notice, Say};
 pub use settings::{Port, Settings};
-pub use tls::{Blocking, Tls};
+pub use tls::Tls;
 pub use tokio_rustls::TlsStream;

@@ -1,7 +1,6 @@
 //! Loads one port's TLS configuration and keeps it up to date with its files.
 
 use std::io;
-use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -360,5 +359,3 @@ pub(crate) fn explained(error: io::Error, check: &Check) -> io::Error {
     };
     io::Error::new(error.kind(), text)
 }
-
-pub type Blocking = StreamOwned<ClientConnection, TcpStream>;

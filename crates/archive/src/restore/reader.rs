@@ -87,9 +87,6 @@ impl Reader<'_> {
     }
 }
 
-/// The end of an error about temporary files. [`Error::explain`] omits it for a program without that flag.
-pub const TEMP_DIR_ADVICE: &str = " or set --temp-dir";
-
 pub(super) fn scratch_error(error: impl Display) -> Error {
     Error::Scratch(error.to_string())
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use cetera_server::config::{Config, shown};
+use cetera_config::{Config, shown};
 
 const IMAGE: &str = include_str!("../../../../packaging/Containerfile");
 const UNIT: &str = include_str!("../../../../packaging/cetera.service");

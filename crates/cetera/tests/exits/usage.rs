@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-use cetera_server::flags::table::SECTIONS;
+use cetera_config::flags::table::SECTIONS;
 use cetera_testbed::Member;
 
 use super::CETERA;

@@ -68,11 +68,6 @@ impl Stepper {
         self.node.last_write()
     }
 
-    /// Returns true, because a delivering thread may always run a turn.
-    pub fn may_be_stepped_by_others(&self) -> bool {
-        true
-    }
-
     /// Returns when the next turn is due if no event arrives first.
     pub fn due(&self) -> Duration {
         self.due.first()

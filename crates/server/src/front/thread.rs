@@ -147,14 +147,6 @@ pub struct Frontends {
     running: Receiver<()>,
 }
 
-/// The former name of [`Frontends`].
-#[deprecated(note = "renamed to `Frontends`")]
-pub type Fronts = Frontends;
-
-/// The former name of [`FrontendOptions`].
-#[deprecated(note = "renamed to `FrontendOptions`")]
-pub type FrontOptions = FrontendOptions;
-
 impl Frontends {
     /// Creates one inbox per thread. Register them with the node before starting the threads.
     pub fn inboxes(threads: usize) -> Vec<Arc<Inbox>> {

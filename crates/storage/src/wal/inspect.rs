@@ -33,7 +33,7 @@ pub struct WalContents {
     pub end: (u64, u64),
     /// The entries.
     pub reader: WalReader,
-    /// Why [`Wal::open`] fails, if the last segment was truncated or deleted. [`WalReader::copy_to`] truncates too.
+    /// Why [`Wal::open`] fails, if the last segment was truncated or deleted. [`WalReader::copy_from`] truncates too.
     pub lost: Option<String>,
 }
 

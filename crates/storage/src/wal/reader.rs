@@ -210,13 +210,8 @@ impl WalReader {
         self.map().continues(index, term)
     }
 
-    /// Copies the log as written so far into `dir`, and syncs the contents of the copies. Concurrent appends are
-    /// allowed, but no segment may be released.
-    pub fn copy_to(&self, vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
-        self.copy_from(0, vfs, dir)
-    }
-
-    /// Like [`WalReader::copy_to`], but omits the segments before the one with the entry at `index`.
+    /// Copies the log as written so far into `dir`, from the segment with the entry at `index`, and syncs the contents
+    /// of the copies. Concurrent appends are allowed, but no segment may be released.
     pub fn copy_from(&self, index: u64, vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
         let map = self.map();
         let first = map.extents.iter().rfind(|extent| extent.first <= index).map_or(0, |extent| extent.at.sequence);
