@@ -17,7 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         # `.ci/run --list` shows the steps of each group.
-        group: [static, rust, clients, system, simulator]
+        group: [static, rust, clients, simulator]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     # Debian packages Chromium, and the chaos tests need the privileges to create network namespaces.
@@ -76,7 +76,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup default 1.100.1
-      - run: cargo build --locked -p cetera-etcd -p cetera-client -p cetera-compat ${{ matrix.packages }}
+      - run: cargo build --locked -p cetera-etcd -p cetera-compat ${{ matrix.packages }}
       - name: Test the storage layer and serve a key
         if: runner.os == 'macOS'
         run: |

@@ -4,8 +4,9 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
-use cetera_config::flags::{Stop, go_duration, parse_duration};
+use cetera_config::flags::Stop;
 use cetera_config::{Config, Url};
+use cetera_formats::{format_duration, parse_unsigned_duration};
 
 use crate::input::Input;
 
@@ -14,9 +15,9 @@ pub(crate) fn run(data: &[u8]) {
     match input.below(4) {
         0 => {
             let Ok(text) = std::str::from_utf8(input.rest()) else { return };
-            if let Some(duration) = parse_duration(text) {
-                let printed = go_duration(duration);
-                assert_eq!(parse_duration(&printed), Some(duration), "{text:?} prints as {printed}");
+            if let Some(duration) = parse_unsigned_duration(text) {
+                let printed = format_duration(duration);
+                assert_eq!(parse_unsigned_duration(&printed), Some(duration), "{text:?} prints as {printed}");
             }
         }
         1 => {

@@ -15,9 +15,8 @@ const IMPURE: [&str; 9] = ["tokio", "hyper", "h2", "tonic", "mio", "socket2", "a
 const BACKUP: [&str; 3] = ["cetera-archive", "cetera-backup", "object_store"];
 
 /// Crates, and a crate that each must not depend on.
-const LAYERS: [(&str, &str); 8] = [
+const LAYERS: [(&str, &str); 7] = [
     ("cetera-tutorial", "cetera-node"),
-    ("cetera-etcd-plain", "aws-lc-sys"),
     ("cetera-log", "cetera-etcd"),
     ("cetera-args", "cetera-etcd"),
     ("cetera-config", "cetera-etcd"),

@@ -29,7 +29,7 @@ fn go_clients() -> Result<PathBuf> {
 }
 
 /// Returns the server of the last release, which is built once into the user's cache directory.
-fn released_server() -> Result<PathBuf> {
+pub(crate) fn released_server() -> Result<PathBuf> {
     let cache = shell::cache_dir()?.join(format!("server-{}", &RELEASE[..8]));
     fs::create_dir_all(&cache).map_err(at(&cache))?;
     let lock = File::create(cache.join("lock")).map_err(at(&cache))?;

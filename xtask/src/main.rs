@@ -33,7 +33,7 @@ const HELP: &str = "\
 cargo xtask COMMAND
 
   check                 Run rustfmt, Clippy and the repository checks (contract, links, module cycles, purity)
-  test [--all | --nightly | --weekly] [--list | --resume] [STEP | GROUP]...
+  test [--all | --long | --nightly | --weekly] [--list | --resume] [STEP | GROUP]...
                         Run a tier of tests; normally called through ./scripts/test
   api                   Check that the libraries are compatible with the last release
   targets               Build the clients for macOS and Windows and the server for macOS; run the tutorial in Wine

@@ -34,18 +34,29 @@ pub(crate) fn build() -> Result {
     shell::cargo(&[&["build", "--bins", "--tests"], &PACKAGE[..]].concat(), &[])
 }
 
-/// Runs the simulator's own tests, and checks that it finds each injected bug.
+/// Runs the simulator's own tests.
 pub(crate) fn test() -> Result {
-    let tests = shell::cargo(&[&["test", "--no-fail-fast", "--lib", "--test=*"], &PACKAGE[..]].concat(), &[]);
-    tests.and(run("plants", &["--known", PLANTS_PAGE].map(str::to_owned)))
+    shell::cargo(&[&["test", "--no-fail-fast", "--lib", "--test=*"], &PACKAGE[..]].concat(), &[])
 }
 
-/// Runs `scale` times the gate's number of seeds in every mode, starting at `first`, and runs each seed twice to check
-/// determinism.
-pub(crate) fn seeds(first: u64, scale: u64) -> Result {
+/// Checks that the simulator finds each injected bug.
+pub(crate) fn find_injected_bugs() -> Result {
+    run("plants", &["--known", PLANTS_PAGE].map(str::to_owned))
+}
+
+/// Runs each of the gate's seeds once.
+pub(crate) fn seeds() -> Result {
+    in_every_mode(|count| format!("--first 0 --count {count}"))
+}
+
+/// Runs `scale` times the gate's number of seeds, starting at `first`, and runs each seed twice to check determinism.
+pub(crate) fn repeat_seeds(first: u64, scale: u64) -> Result {
+    in_every_mode(|count| format!("--first {first} --count {} --twice", count * scale))
+}
+
+fn in_every_mode(options: impl Fn(u64) -> String) -> Result {
     let results = MODES.map(|(mode, count)| {
-        let args = format!("{mode} --first {first} --count {} --twice", count * scale);
-        run("sim", &args.split(' ').map(str::to_owned).collect::<Vec<_>>())
+        run("sim", &format!("{mode} {}", options(count)).split(' ').map(str::to_owned).collect::<Vec<_>>())
     });
     results.into_iter().collect()
 }

@@ -10,7 +10,7 @@ use crate::shell::{self, Result, at, script};
 use crate::tutorial;
 use crate::workspace::QUICK;
 
-const CLIENTS: [&str; 3] = ["-pcetera-etcd", "-pcetera-client", "-pcetera-compat"];
+const CLIENTS: [&str; 2] = ["-pcetera-etcd", "-pcetera-compat"];
 const MACOS: &str = "aarch64-apple-darwin";
 const WINDOWS: &str = "x86_64-pc-windows-gnu";
 

@@ -1,18 +1,22 @@
 //! Implements `./scripts/test`, which runs a tier of named steps.
 
 mod gate;
+mod inputs;
+mod long;
 mod nextest;
 mod nightly;
 mod plan;
 mod runner;
+mod suites;
 mod weekly;
 
 use self::plan::Tier;
 use crate::shell::{Result, say};
 
-const USAGE: &str = "usage: ./scripts/test [--all | --nightly | --weekly] [--list | --resume] [STEP | GROUP]...";
+const USAGE: &str =
+    "usage: ./scripts/test [--all | --long | --nightly | --weekly] [--list | --resume] [STEP | GROUP]...";
 
-const TIERS: [&Tier; 4] = [&gate::DEFAULT, &gate::ALL, &nightly::TIER, &weekly::TIER];
+const TIERS: [&Tier; 5] = [&gate::DEFAULT, &gate::ALL, &long::TIER, &nightly::TIER, &weekly::TIER];
 
 pub(crate) fn run(args: &[String]) -> Result {
     let (mut tier, mut list, mut resume, mut names) = (None, false, false, Vec::new());
@@ -31,10 +35,10 @@ pub(crate) fn run(args: &[String]) -> Result {
         selected.iter().for_each(|step| say(&format!("{:<16} {}\n", step.name, step.group)));
         return Ok(());
     }
-    runner::run(tier, &selected, resume)
+    runner::run(tier, &selected, &names, resume)
 }
 
-/// Runs one step in this process. The runner starts each step this way, to give it its own log and priority.
+/// Runs one step in this process. The runner starts each step this way, to give it its own log.
 pub(crate) fn step(args: &[String]) -> Result {
     let [tier, name] = args else { return Err(USAGE.to_owned()) };
     let step = find(tier)?.steps.iter().find(|step| step.name == name).ok_or(USAGE)?;

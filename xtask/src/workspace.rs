@@ -7,13 +7,11 @@ use crate::shell::{self, Result};
 
 /// The packages and features of every command on a build. Any other selection would recompile dependencies.
 ///
-/// The simulator has its own profile. The client without TLS shares its source with `cetera-etcd`, whose unit tests and
-/// examples do not apply to it, and the build helper has no tests, so both are built only as dependencies.
-const SELECTION: [&str; 6] = [
+/// The simulator has its own profile. The build helper has no tests, so it is built only as a dependency.
+const SELECTION: [&str; 5] = [
     "--locked",
     "--workspace",
     "--exclude=cetera-sim",
-    "--exclude=cetera-etcd-plain",
     "--exclude=protobuf-build",
     "--features=cetera/fault-hooks,cetera-ctl/fuzz,cetera-pki/fuzz,cetera-server/fuzz",
 ];

@@ -14,7 +14,7 @@ macro_rules! on_both_servers {
             }
 
             #[test]
-            #[ignore = "needs etcd: run ./scripts/test --all"]
+            #[ignore = "needs etcd: run ./scripts/test --long"]
             fn etcd() {
                 run(super::$test(Implementation::Etcd));
             }

@@ -28,7 +28,7 @@ macro_rules! scenarios {
         $(
             $(#[$attribute])*
             #[test]
-            #[ignore = "slow: run ./scripts/test --all"]
+            #[ignore = "slow: run ./scripts/test --long"]
             fn $name() {
                 let mut trial = Trial::default();
                 $module::$name(&mut trial);

@@ -10,7 +10,7 @@ use crate::programs::Implementation::Cetera;
 
 /// Runs `cetera ctl` once, without a login. Returns its standard output, or all of its output if it fails.
 pub(crate) fn ctl(endpoints: &str, arguments: &[&str]) -> Result<String, String> {
-    let flags = ["ctl", "--command-timeout=10s", "--endpoints", endpoints];
+    let flags = ["ctl", "--command-timeout=30s", "--endpoints", endpoints];
     run(Command::new(Cetera.program()).args(flags).args(arguments))
 }
 
@@ -62,9 +62,9 @@ impl Ctl for Member {
 }
 
 fn client_flags(member: &Member) -> Vec<String> {
-    let mut flags = vec![format!("--endpoints={}", member.launch.address()), "--command-timeout=10s".to_owned()];
+    let mut flags = vec![format!("--endpoints={}", member.launch.address()), "--command-timeout=30s".to_owned()];
     if let Some((name, password)) = &member.user {
-        flags.extend([format!("--user={name}:{password}"), "--dial-timeout=10s".to_owned()]);
+        flags.extend([format!("--user={name}:{password}"), "--dial-timeout=30s".to_owned()]);
     }
     flags
 }

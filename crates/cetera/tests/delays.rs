@@ -217,7 +217,7 @@ async fn fill(address: &str) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn large_ranges_do_not_delay_small_responses() {
     let program = std::env::var_os("CETERA_DELAYS_SERVER").map_or(env!("CARGO_BIN_EXE_cetera").into(), PathBuf::from);
     // The disk's time is not what is measured.

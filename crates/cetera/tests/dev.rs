@@ -234,7 +234,7 @@ fn startup_failures_are_reported() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_cluster_with_authentication_is_tracked_and_resumed() {
     let dir = tempfile::tempdir().expect("a directory");
     let args = ["--data-dir", dir.path().to_str().expect("UTF-8"), "--", "--bcrypt-cost=4"];

@@ -205,7 +205,7 @@ fn a_bootstrap_with_wrong_flags_is_reported() {
 
 /// B-6: two of three are lost for good.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn force_new_cluster_lets_the_last_member_continue_alone() {
     let cluster = three(&[]);
     cluster.start_all().settle();
@@ -304,7 +304,7 @@ fn id_of(asked: &Member, member: &Member) -> String {
 
 /// B-2, B-7, R-5: one joins, is removed, and stays out.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_joins_and_once_removed_stays_out() {
     let (cluster, three) = (named(&["one", "two"], &[]), sole("three"));
     let (one, two) = (&cluster[0], &cluster[1]);

@@ -27,5 +27,6 @@ mod revoked;
 #[cfg(target_os = "linux")]
 mod snapshot;
 mod testbed;
+mod upgrade;
 #[cfg(target_os = "linux")]
 mod volumes;

@@ -153,7 +153,7 @@ async fn check_matrix(recording: &str, rows: &[Row]) {
 
 /// J-14.
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn every_rpc_is_authorized_correctly_for_every_caller() {
     check_matrix("plain", &table::rows()).await;
 }
@@ -166,7 +166,7 @@ async fn a_sample_of_every_rpc_is_authorized_correctly() {
 
 /// a signed token is valid for one auth revision. Tests start in alphabetical order, so this slow one comes first.
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn an_auth_change_invalidates_signed_tokens() {
     let keys = tempfile::tempdir().expect("a scratch directory");
     let key = keys.path().join("secret");

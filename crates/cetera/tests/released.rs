@@ -131,7 +131,6 @@ fn a_member_opens_whole_and_goes_on() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn a_group_opens_whole_and_goes_on() {
     let (_lock, folder) = unpack("three");
     let members = start(folder.path(), THREE, &[]);
@@ -149,7 +148,6 @@ fn assert_has_restored_data(members: &[Member]) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn a_restored_member_grows_to_three() {
     for name in ["unstarted", "started"] {
         let (_lock, folder) = unpack("restored");
@@ -161,7 +159,6 @@ fn a_restored_member_grows_to_three() {
 
 /// Only m1 has the restored data: the old release let m2 and m3 join without it.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn members_that_joined_without_the_restored_data_are_repaired() {
     let (_lock, folder) = unpack("diverged");
     let members = start_as_root(folder.path(), THREE);
@@ -174,7 +171,6 @@ fn members_that_joined_without_the_restored_data_are_repaired() {
 
 /// The members joined with `--max-learners=3`, which their logs do not record.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn a_migrated_cluster_keeps_its_members_without_the_learner_limit() {
     let (_lock, folder) = unpack("migrated");
     let members = start(folder.path(), THREE, &[]);
@@ -200,7 +196,6 @@ fn an_archive_restores_although_the_learner_limit_changed_after_its_base() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn an_archive_is_continued() {
     let (_lock, folder) = unpack("continued");
     let (url, key) = (format!("file://{}/encrypted", folder.path().display()), folder.path().join("key"));
@@ -227,7 +222,6 @@ fn an_archive_is_continued() {
 
 /// The old release granted a range for that permission. Its writes remain, but the permission now grants nothing.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn a_restored_permission_with_an_empty_key_grants_nothing() {
     let (_lock, folder) = unpack("keyless");
     for _ in 0..2 {

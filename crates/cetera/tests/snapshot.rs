@@ -126,7 +126,7 @@ async fn hash_of(data: &Path, revision: i64) -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_snapshot_is_streamed_in_bounded_memory() {
     let mib = std::env::var("SNAPSHOT_MIB").map_or(192, |mib| mib.parse().expect("a size in MiB"));
     let cost = cost(mib).await;

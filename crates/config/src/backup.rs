@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::flags::{Values, go_duration};
+use cetera_formats::format_duration;
+
+use crate::flags::Values;
 
 /// The flags that apply only with `--backup-url`.
 const DEPENDENT: [&str; 4] = ["backup-key-file", "backup-retention", "backup-interval", "backup-base-interval"];
@@ -46,9 +48,9 @@ impl BackupConfig {
             base_interval: values.duration("backup-base-interval"),
         };
         let invalid = |name: &str, rule: String| Err(format!("--{name} must be {rule} (set to {})", values.text(name)));
-        let at_least = format!("at least {}", go_duration(MAINTENANCE_MIN));
+        let at_least = format!("at least {}", format_duration(MAINTENANCE_MIN));
         if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&config.interval) {
-            let rule = format!("between {} and {}", go_duration(INTERVAL_MIN), go_duration(INTERVAL_MAX));
+            let rule = format!("between {} and {}", format_duration(INTERVAL_MIN), format_duration(INTERVAL_MAX));
             return invalid("backup-interval", rule);
         }
         if config.base_interval < MAINTENANCE_MIN {

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
-use crate::flags::go_duration;
 use crate::{Config, Retention};
+use cetera_formats::format_duration;
 
 /// The settings of etcd's sample file, which are common to 3.4 through 3.7.
 const SAMPLE: &str = "\
@@ -276,10 +276,10 @@ fn cetera(file: &[u8]) -> Result<Fields, String> {
     let mut fields = Fields::from([
         ("data-dir", config.data_dir.display().to_string()),
         ("initial-cluster", config.initial_cluster.clone()),
-        ("heartbeat-interval", go_duration(Duration::from_millis(config.heartbeat_ms))),
-        ("election-timeout", go_duration(Duration::from_millis(config.election_ms))),
+        ("heartbeat-interval", format_duration(Duration::from_millis(config.heartbeat_ms))),
+        ("election-timeout", format_duration(Duration::from_millis(config.election_ms))),
         ("quota-backend-bytes", config.quota_bytes.unwrap().to_string()),
-        ("auto-compaction-retention", go_duration(retention)),
+        ("auto-compaction-retention", format_duration(retention)),
         ("corrupt-check-time-interval", config.flags.text("corrupt-check-time").to_owned()),
     ]);
     let verbatim = "name initial-cluster-token initial-cluster-state listen-client-urls listen-peer-urls \

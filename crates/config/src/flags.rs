@@ -17,8 +17,8 @@ mod yaml;
 
 use std::fmt::Write as _;
 
+use cetera_formats::parse_unsigned_duration;
 use cetera_formats::{MASK as REDACTED, Unit, check_url_passwords, escape, message, redact_value};
-pub use cetera_formats::{format_duration as go_duration, parse_unsigned_duration as parse_duration};
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
@@ -273,7 +273,7 @@ impl Values {
     }
 
     pub fn duration(&self, name: &str) -> std::time::Duration {
-        parse_duration(self.text(name)).unwrap_or_default()
+        parse_unsigned_duration(self.text(name)).unwrap_or_default()
     }
 
     pub fn list(&self, name: &str) -> Vec<String> {

@@ -274,7 +274,7 @@ impl Config {
             heartbeat_ms: number(&values, "heartbeat-interval")?,
             election_ms: number(&values, "election-timeout")?,
             election_tick_advance: values.bool("initial-election-tick-advance"),
-            tokens: TokenOptions::parse(values.text("auth-token"), flags::parse_duration)
+            tokens: TokenOptions::parse(values.text("auth-token"), cetera_formats::parse_unsigned_duration)
                 .map_err(|error| format!("invalid value for flag -auth-token: {error}"))?,
             token_ttl: nonzero_or(Duration::from_secs(number(&values, "auth-token-ttl")?), TOKEN_TTL_DEFAULT),
             bcrypt_cost: values

@@ -54,7 +54,7 @@ fn users_and_roles_of_this_server() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn users_roles_and_a_snapshot() {
     let etcd = etcd_cluster(1, &[&format!("--bcrypt-cost={BCRYPT_COST}")]);
     let at = etcd[0].address();
@@ -93,7 +93,7 @@ fn secure_etcd(folder: &Path, [ca, cert, key]: &[String; 3]) -> (process::Server
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn tls_on_both_sides() {
     let folder = tempfile::tempdir().expect("a folder");
     let files = certificates(folder.path());
@@ -145,7 +145,7 @@ fn du_reports_storage_by_prefix() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn du_reports_that_etcd_does_not_support_it() {
     let etcd = etcd_cluster(1, &[]);
     let (code, out, err) = run(etcd[0].address(), &["du"]);

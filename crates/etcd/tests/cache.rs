@@ -14,7 +14,7 @@ async fn start() -> (Server, Client, Gate) {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_write_is_visible_after_waiting_for_its_revision() {
     let (_server, client, gate) = start().await;
     for i in 0..1500 {
@@ -67,7 +67,7 @@ async fn the_cache_reloads_after_missing_compacted_history() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn subscribers_read_at_their_own_pace() {
     const EVENTS: usize = 5000;
     let (_server, client, _gate) = start().await;

@@ -6,7 +6,7 @@ use cetera_testbed::etcd::etcd_cluster;
 use std::time::Duration;
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_learner_joins_is_promoted_and_leaves_again() {
     let mut etcd = etcd_cluster(1, &[]);
     let client = etcd.full_client();
@@ -50,9 +50,9 @@ async fn a_learner_joins_is_promoted_and_leaves_again() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_learner_among_the_endpoints_does_not_fail_a_login() {
-    let mut etcd = etcd_cluster(1, &["--bcrypt-cost=4"]);
+    let mut etcd = etcd_cluster(1, &[]);
     let (client, voter) = (etcd.full_client(), etcd[0].address().to_owned());
     let joiner = etcd.prepare_joiner(true);
     let url = etcd[joiner].peer_url();
@@ -72,14 +72,14 @@ async fn a_learner_among_the_endpoints_does_not_fail_a_login() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn an_invalid_peer_url_is_rejected() {
     let etcd = etcd_cluster(1, &[]);
     assert_eq!(etcd.full_client().add_member("no url").await, Err(Error::MemberBadUrls));
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn endpoint_sync_tracks_the_serving_members() {
     let etcd = etcd_cluster(3, &[]);
     let mut all: Vec<String> = etcd.endpoints().iter().map(|endpoint| format!("http://{endpoint}")).collect();

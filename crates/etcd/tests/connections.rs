@@ -194,7 +194,7 @@ async fn relay(to: &str) -> (String, tokio::sync::watch::Sender<bool>) {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn an_unresponsive_connection_is_dropped() {
     let server = Server::start().expect("a server");
     let (address, frozen) = relay(server.endpoint()).await;

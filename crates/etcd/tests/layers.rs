@@ -106,7 +106,7 @@ async fn held(server: &Server, key: &str) -> bool {
 
 /// Whoever reads after a write has returned reads it, wherever it was written.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn cached_reads_are_never_stale() {
     // Tasks that hold what each other write, and clients that want what the others hold.
     for (clients, tasks, keys) in [(1, 8, 2), (3, 3, 300)] {

@@ -9,7 +9,7 @@ use cetera_testbed::shell::succeed;
 use std::sync::Arc;
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn members_report_their_status_and_transfer_leadership() {
     let etcd = etcd_cluster(3, &[]);
     let client = etcd.full_client();
@@ -46,7 +46,7 @@ async fn members_report_their_status_and_transfer_leadership() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_full_member_raises_an_alarm_until_it_is_disarmed() {
     let etcd = etcd_cluster(1, &["--quota-backend-bytes=200000"]);
     let client = etcd.full_client();
@@ -62,7 +62,7 @@ async fn a_full_member_raises_an_alarm_until_it_is_disarmed() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_downgrade_is_validated_enabled_and_canceled() {
     let etcd = etcd_cluster(1, &[]);
     let client = etcd.full_client();
@@ -82,7 +82,7 @@ async fn a_downgrade_is_validated_enabled_and_canceled() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_saved_snapshot_is_complete_and_etcd_restores_it() {
     let etcd = etcd_cluster(1, &[]);
     let client = etcd.full_client();
@@ -115,7 +115,7 @@ async fn a_saved_snapshot_is_complete_and_etcd_restores_it() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_failed_save_leaves_no_file() {
     let etcd = etcd_cluster(1, &[]);
     let member = etcd.full_client().member_at(etcd[0].address()).expect("an address");

@@ -15,7 +15,7 @@ async fn roles_determine_a_users_permissions() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn etcd_enforces_the_same_roles() {
     let etcd = etcd_cluster(1, &[]);
     users_and_roles(&etcd.full_client(), &etcd.endpoints()).await;
@@ -93,7 +93,7 @@ async fn users_and_roles(open: &Client, endpoints: &[String]) {
 /// Every call that is no stream, for nobody, with a wrong token, for a user without the right, for one with it, and for root:
 /// what this server answers a real etcd answers too.
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn every_rpc_is_denied_as_in_etcd() {
     let server = Server::start().expect("a server");
     let ours = answers(server.endpoint()).await;
@@ -201,7 +201,7 @@ async fn signed_tokens_reject_forgery_and_expire_on_auth_changes() {
 
 /// Two servers with the same key and the same users accept each other's signed tokens.
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn signed_tokens_are_accepted_by_etcd_and_cetera() {
     check_signed_tokens(true).await;
 }
@@ -246,7 +246,7 @@ async fn check_signed_tokens(with_etcd: bool) {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_member_client_authenticates_too() {
     let etcd = etcd_cluster(1, &[]);
     let auth = etcd.full_client().auth();

@@ -81,7 +81,7 @@ async fn own(address: SocketAddr, name: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_thousand_watches_of_a_key_share_one_upstream_watch() {
     let _turn = TURN.lock().await;
     let server = Server::start().expect("a member");

@@ -260,7 +260,7 @@ mod tests {
 
     ///
     #[test]
-    #[ignore = "slow: run ./scripts/test --all"]
+    #[ignore = "slow: run ./scripts/test --long"]
     fn each_method_signs_and_verifies() {
         let files = Files(tempfile::tempdir().expect("a directory"));
         for (name, method) in SignMethod::ALL {

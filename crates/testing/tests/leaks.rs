@@ -59,7 +59,7 @@ fn use_one(number: usize) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn two_hundred_servers_leak_nothing() {
     // What a process makes once.
     (0..20).for_each(use_one);

@@ -84,7 +84,7 @@ async fn a_server_restarts_with_its_port_and_data() {
 
 /// Killed in the middle of writes, again and again.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn acknowledged_writes_survive_a_restart_at_any_time() {
     const RESTARTS: usize = 30;
     let server = Arc::new(Server::start().expect("a server"));

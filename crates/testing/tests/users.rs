@@ -47,7 +47,7 @@ async fn a_lease_expires_and_clients_log_in_again_after_a_restart() {
 
 /// After an outage all clients come back at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_thousand_clients_of_ten_users_log_in_at_once() {
     let (server, root) = guarded("10").await;
     root.put("other", "").await.expect("written");

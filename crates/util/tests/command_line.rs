@@ -44,7 +44,7 @@ fn outcome(output: &Output) -> (Option<i32>, String, String) {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn output_matches_etcdutl() {
     let (folder, good) = snapshot();
     let bytes = fs::read(&good).expect("it is there");
@@ -205,11 +205,9 @@ fn every_command_rejects_a_bad_file() {
 #[test]
 fn leftovers_of_a_killed_restore_do_not_block_the_next() {
     let (folder, good) = snapshot();
-    for staging in ["data.cetera-restore", "data/.cetera-restore"] {
-        let left = folder.path().join(staging).join("member/wal");
-        fs::create_dir_all(&left).expect("a folder");
-        fs::write(left.join("0000000000000001.wal"), "half of it").expect("a file");
-    }
+    let left = folder.path().join("data/.cetera-restore/member/wal");
+    fs::create_dir_all(&left).expect("a folder");
+    fs::write(left.join("0000000000000001.wal"), "half of it").expect("a file");
     assert_eq!(restored(folder.path(), &good, &[]).0, Some(0));
     let _server = cetera_testing::Server::on(folder.path().join("data")).expect("it starts");
 }

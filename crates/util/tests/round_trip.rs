@@ -32,7 +32,7 @@ fn assert_same_output(file: &Path) {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_cetera_snapshot_restores_into_etcd() {
     let folder = tempfile::tempdir().expect("a folder");
     for (seed, user) in [(1, None), (2, ROOT)] {
@@ -75,7 +75,7 @@ async fn go_round(etcd: &Cluster, user: Option<(&'static str, &'static str)>, fo
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn an_etcd_snapshot_restores_into_cetera_and_back() {
     for seed in 1..=3 {
         let etcd = etcd_cluster(1, &[]);
@@ -90,7 +90,7 @@ async fn an_etcd_snapshot_restores_into_cetera_and_back() {
 
 /// The same with many keys. For a large run, set `ROUND_TRIP_KEYS=1000000` and use a release build.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn many_keys_survive_a_round_trip() {
     let keys = std::env::var("ROUND_TRIP_KEYS").map_or(5_000, |keys| keys.parse().expect("a number of keys"));
     let etcd = etcd_cluster(1, &[]);
@@ -102,7 +102,7 @@ async fn many_keys_survive_a_round_trip() {
 
 /// `--bump-revision`: clients never see a revision twice. Both tools do the same, and each reads what the other made.
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_revision_bump_matches_etcd() {
     let etcd = etcd_cluster(1, &[]);
     let folder = tempfile::tempdir().expect("a folder");

@@ -30,7 +30,7 @@ const WORKERS: usize = 3;
 const MEMBERS: usize = 3;
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn each_tick_has_one_result_despite_kills() {
     if let Ok(args) = std::env::var(MEMBER) {
         std::process::exit(cetera_server::main(args.lines().map(Into::into).collect()));

@@ -97,10 +97,11 @@ impl Cluster {
         builder.build().expect("the endpoints are valid")
     }
 
+    /// Members hash passwords at the lowest cost, unless their flags set another.
     fn prepare(&mut self, program: PathBuf, name: &str) {
         let launch = Place::named(name).and_then(|place| Launch::at(&program, &self.dir.path().join(name), place));
         let launch = Launch { log_level: "info", ..launch.expect("allocate ports and a directory") };
-        self.members.push(Member::new(launch.with_flags(&self.flags)));
+        self.members.push(Member::new(launch.with_flags(["--bcrypt-cost=4"]).with_flags(&self.flags)));
     }
 }
 

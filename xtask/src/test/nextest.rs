@@ -1,4 +1,4 @@
-//! Runs the gate's Rust tests with cargo-nextest. `.config/nextest.toml` limits their time.
+//! Runs the Rust tests with cargo-nextest. `.config/nextest.toml` limits their time.
 
 use std::fs;
 use std::path::PathBuf;
@@ -20,8 +20,13 @@ pub(super) fn build() -> Result {
 /// Returns the command that runs the matching tests of the last [`build`], including the ignored ones. It
 /// does not call Cargo, which would wait for Clippy to release the build directory.
 pub(super) fn command(filter: &str) -> Result<Command> {
+    command_with(filter, "all")
+}
+
+/// Works like [`command`], with a value for nextest's `--run-ignored`.
+pub(super) fn command_with(filter: &str, ignored: &str) -> Result<Command> {
     let mut command = nextest("run")?;
-    command.args(["--filterset", filter, "--run-ignored=all", "--no-tests=fail", "--retries=0"]);
+    command.args(["--filterset", filter, "--run-ignored", ignored, "--no-tests=fail", "--retries=0"]);
     command.arg("--binaries-metadata").arg(metadata("binaries")).arg("--cargo-metadata").arg(metadata("cargo"));
     Ok(command)
 }

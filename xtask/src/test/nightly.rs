@@ -22,5 +22,5 @@ pub(super) const TIER: Tier = Tier {
 /// Simulates seeds that depend on the time. The log has each command, so a failure can be repeated.
 fn new_seeds() -> Result {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_err(|error| error.to_string())?;
-    simulator::seeds(now.as_secs(), SCALE)
+    simulator::repeat_seeds(now.as_secs(), SCALE)
 }

@@ -17,27 +17,27 @@ pub(super) struct Step {
     pub(super) load: Load,
     /// The earlier steps that must pass first.
     pub(super) needs: &'static [&'static str],
+    /// If there are any, the step runs only if it is named, or if files below these paths have changed since it passed.
+    pub(super) inputs: &'static [&'static str],
     pub(super) run: fn() -> Result,
 }
 
-/// How a step uses the machine.
+/// How a step uses the machine. A step that starts servers has timeouts, so it never runs beside one that computes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Load {
-    /// Holds cargo's lock on the tier's build directory.
+    /// Computes, and holds Cargo's lock on the tier's build directory.
     Builds,
-    /// Holds that lock, at the lowest priority.
-    Checks,
-    /// Has no timeouts, so it runs at the lowest priority, on the CPU time that the other steps leave idle.
+    /// Computes, and has no timeouts.
     Computes,
-    /// Mostly waits, so it runs beside another such step.
+    /// Starts servers and mostly waits for them, so it runs beside another such step.
     Waits,
-    /// Keeps the machine busy, and has timeouts that another step's servers could make it miss.
+    /// Starts servers, and keeps the machine busy.
     Alone,
 }
 
 impl Step {
     pub(super) const fn new(name: &'static str, load: Load, run: fn() -> Result) -> Step {
-        Step { name, group: "", load, needs: &[], run }
+        Step { name, group: "", load, needs: &[], inputs: &[], run }
     }
 
     pub(super) const fn group(self, group: &'static str) -> Step {
@@ -46,6 +46,10 @@ impl Step {
 
     pub(super) const fn needs(self, needs: &'static [&'static str]) -> Step {
         Step { needs, ..self }
+    }
+
+    pub(super) const fn inputs(self, inputs: &'static [&'static str]) -> Step {
+        Step { inputs, ..self }
     }
 }
 
@@ -73,18 +77,15 @@ impl Tier {
 }
 
 impl Load {
-    pub(super) fn is_background(self) -> bool {
-        matches!(self, Load::Checks | Load::Computes)
-    }
-
     /// Returns whether a step with this load can start beside the running ones.
     pub(super) fn fits(self, running: &[Load], cores: usize) -> bool {
-        let count = |loads: &[Load]| running.iter().filter(|load| loads.contains(load)).count();
+        let only = |loads: &[Load]| running.iter().all(|load| loads.contains(load));
+        let count = |load| running.iter().filter(|other| **other == load).count();
         match self {
-            Load::Builds | Load::Checks => count(&[Load::Builds, Load::Checks]) == 0,
-            Load::Computes => count(&[Load::Computes]) < cores,
-            Load::Waits => count(&[Load::Alone]) == 0 && count(&[Load::Waits]) < cores.min(2),
-            Load::Alone => count(&[Load::Builds, Load::Waits, Load::Alone]) == 0,
+            Load::Builds => only(&[Load::Computes]),
+            Load::Computes => only(&[Load::Builds, Load::Computes]) && count(Load::Computes) < cores,
+            Load::Waits => only(&[Load::Waits]) && running.len() < cores.min(2),
+            Load::Alone => running.is_empty(),
         }
     }
 }
@@ -99,7 +100,7 @@ mod tests {
         steps: &[
             Step::new("fetch", Waits, || Ok(())),
             Step::new("build", Builds, || Ok(())).needs(&["fetch"]),
-            Step::new("lint", Checks, || Ok(())).group("static"),
+            Step::new("lint", Computes, || Ok(())).group("static"),
             Step::new("go", Alone, || Ok(())).group("system").needs(&["build"]),
         ],
         omits: "",
@@ -120,9 +121,17 @@ mod tests {
     }
 
     #[test]
-    fn only_background_steps_run_beside_a_busy_one() {
-        assert!(Alone.fits(&[Checks, Computes], 2) && Computes.fits(&[Alone, Computes], 2));
-        assert!(!Alone.fits(&[Waits], 2) && !Waits.fits(&[Alone], 2) && !Alone.fits(&[Builds], 2));
-        assert!(Waits.fits(&[Waits], 2) && !Waits.fits(&[Waits, Waits], 8) && !Checks.fits(&[Builds], 8));
+    fn servers_never_run_beside_a_computation() {
+        for (server, computation) in [(Waits, Builds), (Waits, Computes), (Alone, Builds), (Alone, Computes)] {
+            assert!(!server.fits(&[computation], 8) && !computation.fits(&[server], 8), "{server:?} {computation:?}");
+        }
+    }
+
+    #[test]
+    fn steps_of_one_kind_share_the_machine() {
+        assert!(Builds.fits(&[Computes, Computes], 2) && !Builds.fits(&[Builds], 8));
+        assert!(Computes.fits(&[Builds, Computes], 2) && !Computes.fits(&[Computes, Computes], 2));
+        assert!(Waits.fits(&[Waits], 2) && !Waits.fits(&[Waits, Waits], 8));
+        assert!(!Alone.fits(&[Waits], 8) && !Waits.fits(&[Alone], 8) && !Alone.fits(&[Alone], 8));
     }
 }

@@ -2,14 +2,16 @@
 //!
 //! `target/steps/TIER` holds each step's log, and a marker for each step that passed, which `--resume` reads.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use super::inputs::Inputs;
 use super::plan::{Step, Tier};
-use crate::shell::{self, Result, say};
+use crate::shell::{self, Result, at, say};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -19,9 +21,11 @@ const EXCERPT_LINES: usize = 60;
 /// Runs a command with its errors in its output, and writes its user and system time to standard error.
 const TIMED: &str = r#"TIMEFORMAT='%0U %0S'; time "$@" 2>&1"#;
 
-/// Runs the selected steps. A failure stops only the steps that need the failed one. With `resume`, skips the steps
-/// that passed when they last ran, unless another step needs them.
-pub(super) fn run(tier: &Tier, selected: &[&'static Step], resume: bool) -> Result {
+/// Runs the selected steps. A failure stops only the steps that need the failed one.
+///
+/// Unless another step needs it, a step is skipped if its inputs are unchanged and it is not among the `names`, or with
+/// `resume`, if it passed when it last ran.
+pub(super) fn run(tier: &Tier, selected: &[&'static Step], names: &[&str], resume: bool) -> Result {
     let dir = shell::target_dir().join("steps");
     let failed = |error| format!("{}: {error}", dir.display());
     fs::create_dir_all(dir.join(tier.name)).map_err(failed)?;
@@ -34,20 +38,30 @@ pub(super) fn run(tier: &Tier, selected: &[&'static Step], resume: bool) -> Resu
 
     let is_selected = |step: &Step| selected.iter().any(|other| other.name == step.name);
     let has_passed = |step: &Step| resume && runner.file(step, "passed").exists();
-    let steps = tier.with_prerequisites(|step| is_selected(step) && !has_passed(step));
+    let inputs = read_inputs(selected)?;
+    let is_unchanged =
+        |step: &Step| !names.contains(&step.name) && inputs.get(step.name).is_some_and(Inputs::have_passed);
+    let steps = tier.with_prerequisites(|step| is_selected(step) && !has_passed(step) && !is_unchanged(step));
     let started = Instant::now();
     let results = runner.run_all(steps).map_err(failed)?;
+    for done in &results {
+        inputs.get(done.step.name).map_or(Ok(()), |inputs| inputs.record(done.passed))?;
+    }
 
     let passed = |step: &Step| results.iter().find(|done| done.step.name == step.name).map(|done| done.passed);
     let names = |filter: &dyn Fn(&Step) -> bool| -> Vec<_> {
         tier.steps.iter().filter(|step| filter(step)).map(|step| step.name).collect()
     };
     let failures = names(&|step| passed(step) == Some(false));
-    let earlier = names(&|step| passed(step).is_none() && has_passed(step));
-    let mut not_run = names(&|step| passed(step).is_none() && !has_passed(step));
+    let unchanged = names(&|step| passed(step).is_none() && is_unchanged(step));
+    let earlier = names(&|step| passed(step).is_none() && !is_unchanged(step) && has_passed(step));
+    let mut not_run = names(&|step| passed(step).is_none() && !is_unchanged(step) && !has_passed(step));
     not_run.push(tier.omits);
 
     say(&times(&results, started.elapsed()));
+    if !unchanged.is_empty() {
+        say(&format!("Passed in an earlier run, on the same inputs: {}.\n", unchanged.join(", ")));
+    }
     if !earlier.is_empty() {
         say(&format!("Passed in an earlier run, possibly on other code: {}.\n", earlier.join(", ")));
     }
@@ -59,6 +73,16 @@ pub(super) fn run(tier: &Tier, selected: &[&'static Step], resume: bool) -> Resu
         return Ok(());
     }
     Err(format!("failed: {}. Add --resume to skip the steps that passed.", failures.join(", ")))
+}
+
+/// Returns the current inputs of the steps that have any.
+fn read_inputs(steps: &[&'static Step]) -> Result<BTreeMap<&'static str, Inputs>> {
+    let read = |step: &&'static Step| {
+        let records = shell::cache_dir()?.join("passed");
+        fs::create_dir_all(&records).map_err(at(&records))?;
+        Ok((step.name, Inputs::read(&shell::root(), step.inputs, records.join(step.name))?))
+    };
+    steps.iter().filter(|step| !step.inputs.is_empty()).map(read).collect()
 }
 
 struct Runner {
@@ -99,8 +123,7 @@ impl Runner {
             let can_start = |step: &&Step| step.needs.iter().all(has_passed) && step.load.fits(&loads, shell::cores());
             if let Some(next) = pending.iter().position(can_start) {
                 let step = pending.remove(next);
-                let is_only_one = pending.is_empty() && running.is_empty();
-                let is_live = is_only_one || !(step.load.is_background() || running.iter().any(|other| other.is_live));
+                let is_live = !running.iter().any(|other| other.is_live);
                 running.push(self.start(step, is_live)?);
                 continue;
             }
@@ -119,9 +142,8 @@ impl Runner {
 
     fn start(&self, step: &'static Step, is_live: bool) -> io::Result<Running> {
         say(&format!("=== {} started\n", step.name));
-        let priority: &[&str] = if step.load.is_background() { &["nice", "-n", "19"] } else { &[] };
         let mut command = Command::new("bash");
-        command.args(["-c", TIMED, "bash"]).args(priority).arg(&self.program).args(["step", self.tier, step.name]);
+        command.args(["-c", TIMED, "bash"]).arg(&self.program).args(["step", self.tier, step.name]);
         command.stdout(File::create(self.file(step, "log"))?).stderr(File::create(self.file(step, "cpu"))?);
         let log = File::open(self.file(step, "log"))?;
         Ok(Running { step, child: command.stdin(Stdio::null()).spawn()?, started: Instant::now(), log, is_live })

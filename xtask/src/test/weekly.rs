@@ -1,4 +1,4 @@
-//! Defines `./scripts/test --weekly`, which runs tests that `--all` leaves out.
+//! Defines `./scripts/test --weekly`, which runs tests that `--all` and `--long` leave out.
 
 use std::process::Command;
 
@@ -32,10 +32,10 @@ const IMAGE_PACKAGES: [&str; 8] = [
 const FILE_SYSTEM_PACKAGES: [&str; 4] =
     ["ip:iproute2", "mkfs.btrfs:btrfs-progs", "mkfs.ext4:e2fsprogs", "mkfs.xfs:xfsprogs"];
 
-/// The ignored tests that need SeaweedFS. `--all` filters them out.
+/// The ignored tests that need SeaweedFS. `--long` filters them out.
 pub(super) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypted_restores_from_s3_match_the_history"];
 
-/// Selects the ignored tests that need loop devices. `--all` filters them out.
+/// Selects the ignored tests that need loop devices. `--long` filters them out.
 pub(super) const VOLUME_TESTS: &str = "test(/^volumes::cycles::/)";
 
 pub(super) const TIER: Tier = Tier {

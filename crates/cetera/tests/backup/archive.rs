@@ -11,13 +11,8 @@ use tempfile::TempDir;
 use crate::programs::Implementation::Cetera;
 
 /// Makes elections and uploads quick, but leaves room for a loaded machine.
-pub(crate) const FAST: [&str; 5] = [
-    "--heartbeat-interval=50",
-    "--election-timeout=500",
-    "--backup-interval=200ms",
-    "--strict-reconfig-check=false",
-    "--bcrypt-cost=4",
-];
+pub(crate) const FAST: [&str; 4] =
+    ["--heartbeat-interval=50", "--election-timeout=500", "--backup-interval=200ms", "--strict-reconfig-check=false"];
 
 /// The location of an archive, and the settings that servers and commands need to use it.
 pub(crate) struct Archive {

@@ -13,7 +13,7 @@ use crate::backup::recovery::{restore_cluster, windows};
 use crate::programs::Implementation::Cetera;
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_cluster_that_loses_every_disk_is_restored_and_replaced() {
     let archive = Archive::new();
     let flags: Vec<&str> = FAST.into_iter().filter(|flag| !flag.starts_with("--backup-interval")).collect();

@@ -9,7 +9,7 @@ use crate::backup::recovery::windows;
 use crate::programs::Implementation::{Cetera, Etcd};
 use crate::programs::cetera;
 
-const FLAGS: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
+const FLAGS: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 
 #[test]
 #[ignore = "needs REAL_ETCD"]

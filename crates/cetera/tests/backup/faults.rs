@@ -22,7 +22,7 @@ const SMALL_FILES: [(&str, &str); 2] =
     [("CETERA_TEST_WAL_SEGMENT_BYTES", "16384"), ("CETERA_TEST_CHECKPOINT_BYTES", "16384")];
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn restores_from_a_directory_match_the_history() {
     let archive = Archive::new();
     restores_match_the_history(&archive, &mut Directory::of(&archive));
@@ -105,7 +105,7 @@ fn restores_match_the_history(archive: &Archive, store: &mut dyn Outages) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_long_outage_leaves_a_gap_and_a_new_base() {
     const BOUND: u64 = 65_536;
     let archive = Archive::new();

@@ -60,7 +60,7 @@ fn a_rolling_migration_keeps_one_timeline() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_survivor_that_is_older_than_the_archive_takes_it_over_but_does_not_hide_it() {
     let archive = Archive::new();
     let mut cluster = archive.cluster(3, &FAST);

@@ -33,13 +33,13 @@ fn a_locked_bucket_without_conditions_or_path_style_gets_a_backup() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_bucket_lock_allows_a_backup_across_leaders() {
     survives_a_new_leader(Behavior { write_once: Some(R2_LOCK), ..Behavior::default() });
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_policy_that_requires_conditions_allows_a_backup_across_leaders() {
     survives_a_new_leader(Behavior { conditions: Conditions::Required, ..Behavior::default() });
 }

@@ -17,7 +17,7 @@ on_both_servers!(
     an_earlier_attempt_has_no_effect_on_the_retry,
     a_fence_stays_false_when_a_restore_repeats_its_revision,
     a_permanent_failure_is_not_retried,
-    #[ignore = "slow: run ./scripts/test --all"]
+    #[ignore = "slow: run ./scripts/test --long"]
     delayed_items_add_no_cost_and_keep_their_places,
 );
 

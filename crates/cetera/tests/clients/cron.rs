@@ -25,13 +25,13 @@ use crate::programs::Implementation;
 const JOBS: [(&str, u64); 3] = [("a", 1), ("b", 1), ("c", 2)];
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn cetera() -> Outcome {
     Runtime::new()?.block_on(every_run_is_recorded_once(Implementation::Cetera))
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn etcd() -> Outcome {
     Runtime::new()?.block_on(every_run_is_recorded_once(Implementation::Etcd))
 }

@@ -20,9 +20,9 @@ on_both_servers!(
     a_leasing_client_without_a_runtime_does_not_block_writers,
     a_rejected_renewal_loses_only_its_own_lease,
     renewals_follow_the_endpoints,
-    #[ignore = "slow: run ./scripts/test --all"]
+    #[ignore = "slow: run ./scripts/test --long"]
     renewals_need_no_new_connection,
-    #[ignore = "slow: run ./scripts/test --all"]
+    #[ignore = "slow: run ./scripts/test --long"]
     renewals_survive_a_stall_of_all_their_connections,
     a_failed_renewal_is_reported_to_the_callback,
 );

@@ -97,7 +97,7 @@ async fn a_leasing_write_keeps_waiting_after_a_compaction(kind: Implementation) 
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_waiter_keeps_its_place_under_a_rate_limit() {
     crate::clients::setup::run(async {
         let (cluster, client) = start(Implementation::Cetera, 1).await?;

@@ -21,7 +21,7 @@ use crate::clients::setup::{HOUR, Outcome, count, start};
 use crate::programs::Implementation;
 
 on_both_servers!(
-    #[ignore = "slow: run ./scripts/test --all"]
+    #[ignore = "slow: run ./scripts/test --long"]
     recipes_match_the_model
 );
 

@@ -271,7 +271,7 @@ fn check(label: &str, sample: &Sample) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn every_command_handles_combined_fragments() {
     let mut fragments = load("fragments");
     for seed in 0..std::env::var("CETERA_SEEDS").map_or(2, |count| count.parse().expect("CETERA_SEEDS is a number")) {
@@ -291,7 +291,7 @@ fn every_command_handles_combined_fragments() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn every_command_handles_repeated_text() {
     let sample = Sample { key: vec![b'/'; 20_000], value: vec![b'\n'; 250_000], stored: load("repeated") };
     check("repeated text", &sample);

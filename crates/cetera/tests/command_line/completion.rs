@@ -41,7 +41,7 @@ fn bash_completes_keys(store: &Store) {
 }
 
 #[test]
-#[ignore = "needs zsh: run ./scripts/test --all"]
+#[ignore = "needs zsh: run ./scripts/test --long"]
 fn zsh_completes_keys() {
     let setup =
         "autoload compinit; compinit -uD; source <(cetera completion zsh; etcdctl completion zsh); PS1=ready$((1))";
@@ -49,7 +49,7 @@ fn zsh_completes_keys() {
 }
 
 #[test]
-#[ignore = "needs fish: run ./scripts/test --all"]
+#[ignore = "needs fish: run ./scripts/test --long"]
 fn fish_completes_keys() {
     let setup =
         "cetera completion fish | source; etcdctl completion fish | source; function fish_prompt; echo ready''1; end";

@@ -171,7 +171,7 @@ fn prepare(store: &Store, command: &str, text: &str) -> (Cluster, String) {
     let is_etcd = command.starts_with("migrate") && command != "migrate finalize";
     let archive = format!("--backup-url=file://{}", store.path("archive").display());
     let has_archive = text.contains("/archive");
-    let flags = if has_archive { &["--bcrypt-cost=4", &archive][..] } else { &["--bcrypt-cost=4"] };
+    let flags = if has_archive { &[&*archive][..] } else { &[] };
     let size = if ["move-leader", "member shrink"].contains(&command) { 2 } else { 1 };
     let mut cluster = Cluster::new(if is_etcd { etcd_program("etcd") } else { CETERA.into() }, size, flags);
     cluster[0].launch.data_dir = store.path("default.etcd");

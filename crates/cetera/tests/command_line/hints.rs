@@ -137,7 +137,7 @@ fn a_full_quota() {
 
 #[cfg(target_os = "linux")]
 #[test]
-#[ignore = "needs user namespaces: run ./scripts/test --all"]
+#[ignore = "needs user namespaces: run ./scripts/test --long"]
 fn a_full_disk() {
     use cetera_testbed::volume::{Volume, with_own_mounts};
     with_own_mounts(|| {
@@ -184,7 +184,7 @@ fn assert_diagnosed(store: &Store, commands: &[&str], flags: &str, expected: &st
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn every_command_explains_a_missing_server() {
     let all = [&KEY_COMMANDS[..], &ROOT_COMMANDS, &OTHER_COMMANDS].concat();
     assert_diagnosed(&Store::without_server(), &all, "", "check that a server is running there");

@@ -322,7 +322,7 @@ fn only_the_usage_after_an_etcdctl_error_omits_the_added_flags() {
 
 /// Inside a new PID namespace, the IDs of the session and of the process group are 0.
 #[test]
-#[ignore = "needs user namespaces: run ./scripts/test --all"]
+#[ignore = "needs user namespaces: run ./scripts/test --long"]
 fn signals_are_forwarded_when_the_session_leader_is_in_another_pid_namespace() {
     check(
         &start(),

@@ -29,7 +29,7 @@ impl Store {
     }
 
     pub(crate) fn start_with(program: &Path, flags: &[&str]) -> Store {
-        let flags = [&["--bcrypt-cost=4", "--heartbeat-interval=10", "--election-timeout=100"], flags].concat();
+        let flags = [&["--heartbeat-interval=10", "--election-timeout=100"], flags].concat();
         let cluster = Cluster::start(program, 1, &flags);
         let (endpoint, server) = (cluster[0].address().to_owned(), cluster[0].detach());
         Store { endpoint, server, cluster: Some(cluster), ..Store::without_server() }

@@ -30,7 +30,7 @@ fn the_version_names_the_release_and_the_commit() {
 }
 
 #[test]
-#[ignore = "needs Git: run ./scripts/test --all"]
+#[ignore = "needs Git: run ./scripts/test --long"]
 fn only_a_checkout_of_the_package_has_a_commit() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();

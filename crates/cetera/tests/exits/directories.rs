@@ -19,7 +19,7 @@ fn assert_clutter_kept(site: &Site, dir: &str) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn start_and_restore_accept_prepared_directories() {
     let site = site_with_snapshot();
     let layouts = [
@@ -127,7 +127,7 @@ fn restore_does_not_write_inside_its_source() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn interrupted_restore_lists_the_files_to_delete() {
     let site = site_with_snapshot();
     let restore = "$CETERA util snapshot restore saved.db --data-dir d --wal-dir w";
@@ -157,7 +157,7 @@ fn interrupted_restore_lists_the_files_to_delete() {
 /// Restores as an unprivileged user onto mount points below a read-only parent, then reads the result read-only.
 #[cfg(target_os = "linux")]
 #[test]
-#[ignore = "needs root: run ./scripts/test --all"]
+#[ignore = "needs root: run ./scripts/test --long"]
 fn restore_works_on_mount_points_without_privileges() {
     let site = site_with_snapshot();
     let script = r#"

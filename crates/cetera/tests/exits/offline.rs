@@ -9,7 +9,7 @@ fn assert_fails(site: &Site, command: &str, reason: &str) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_killed_member_is_read_like_its_snapshot() {
     let site = Site::new();
     let member = site.start("data", None);
@@ -79,7 +79,7 @@ fn incomplete_or_ambiguous_data_is_rejected() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn members_of_released_versions_are_read() {
     let site = Site::new();
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");

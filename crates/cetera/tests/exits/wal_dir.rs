@@ -118,7 +118,7 @@ fn nested_log_is_linked_absolutely_and_can_be_backed_up_and_restored() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn first_start_moves_a_restored_log_to_wal_dir() {
     let site = Site::new();
     site.sh("$CETERA util snapshot restore data --data-dir restored");

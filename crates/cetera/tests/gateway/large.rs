@@ -49,7 +49,7 @@ fn a_large_watch_response_is_one_chunk() {
 
 /// J-5.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_watch_response_that_exceeds_the_memory_limit_is_an_error() {
     let cluster = Cluster::start(CETERA, 1, &["--memory-limit=64MiB"]);
     let address = cluster[0].address().to_owned();

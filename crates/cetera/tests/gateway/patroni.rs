@@ -217,7 +217,7 @@ fn turn_users_on(member: &str) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn patroni_keeps_its_leader_while_members_fail() {
     let mut cluster = Cluster::start(CETERA, 3, &[]);
     let leads = cluster.leader();

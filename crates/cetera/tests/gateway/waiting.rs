@@ -14,7 +14,7 @@ fn a_standby_takes_over_after_its_token_has_become_old() {
     let secret = dir.path().join("secret");
     std::fs::write(&secret, "s".repeat(32)).expect("a writable directory");
     let tokens = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.display());
-    let cluster = Cluster::start(CETERA, 1, &[&tokens, "--bcrypt-cost=4"]);
+    let cluster = Cluster::start(CETERA, 1, &[&tokens]);
     let address = cluster[0].address().to_owned();
     let post = |path: &str, headers: &[(&str, &str)], body: Value| {
         let mut connection = Connection::open(&address).expect("it listens");

@@ -154,7 +154,7 @@ fn the_logs_are_private_and_show_no_password_in_a_name() {
     let (flag, server_log) = (format!("--audit-log={}", log.display()), dir.path().join("server.log"));
     let outputs = format!("--log-outputs=stderr,{}", server_log.display());
     let rotation = r#"--log-rotation-config-json={"maxsize":1,"compress":true}"#;
-    let flags = [&*flag, &outputs, rotation, "--enable-log-rotation", "--bcrypt-cost=4"];
+    let flags = [&*flag, &outputs, rotation, "--enable-log-rotation"];
     // Rotation keeps a link, and a collector's group keeps its access.
     std::os::unix::fs::symlink(dir.path().join("audit.log"), &log).expect("a link");
     std::fs::write(&log, "").expect("a file");
@@ -194,14 +194,14 @@ fn a_crash_leaves_a_marker_and_a_clean_stop_does_not() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_automatic_join_and_a_write_through_a_lagging_follower_name_their_cause() {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut cluster, log) = (three(&[]), dir.path().join("audit.log"));
     let flag = format!("--audit-log={}", log.display());
     for (at, member) in cluster.iter().enumerate() {
         let list = listing(&cluster[..=at]);
-        member.start_with(&[&flag, &list, "--initial-cluster-state=auto", "--bcrypt-cost=4"]).await_ready();
+        member.start_with(&[&flag, &list, "--initial-cluster-state=auto"]).await_ready();
         for method in ["MemberAdd", "MemberPromote"].into_iter().filter(|_| at > 0) {
             assert_eq!(await_line(&log, &[method, &member.peer_url()])["cause"], "auto");
         }
@@ -226,7 +226,7 @@ fn an_automatic_join_and_a_write_through_a_lagging_follower_name_their_cause() {
 
 /// A pipe that nobody reads is a disk that stands still.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_slow_audit_log_blocks_no_request_and_reports_dropped_records() {
     const PUTS: usize = 400;
     let dir = tempfile::tempdir().expect("a directory");

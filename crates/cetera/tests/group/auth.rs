@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use crate::ctl::Ctl as _;
 use crate::group::three;
 
-const FAST: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
+const FAST: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 
 #[test]
 fn a_quorum_can_enable_auth() {

@@ -24,8 +24,7 @@ use crate::ctl::Ctl as _;
 use crate::group::{id_of, listing, named};
 use crate::programs::CETERA;
 
-const FLAGS: [&str; 4] =
-    ["--initial-cluster-state=auto", "--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
+const FLAGS: [&str; 3] = ["--initial-cluster-state=auto", "--heartbeat-interval=50", "--election-timeout=500"];
 
 /// Five hosts, of which the first `size` are in `--initial-cluster`.
 struct Site {

@@ -49,7 +49,7 @@ fn serves_during_revocation(batches: usize) -> bool {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn renewals_and_health_checks_do_not_wait_for_a_bulk_delete() {
     // The apply may end before the requests arrive, so each attempt takes longer.
     assert!([5, 20, 50, 150].into_iter().any(serves_during_revocation));

@@ -56,7 +56,7 @@ fn damage_frame(member: &Member) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn compression_waits_for_every_member_and_can_be_turned_off() {
     let cluster = three(&[]);
     let [one, two, three] = [0, 1, 2].map(|at| &cluster[at]);

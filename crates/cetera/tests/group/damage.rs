@@ -32,7 +32,7 @@ fn assert_serves(member: &Member) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_damaged_last_write_is_reported_and_salvaged_after_a_stop_or_an_idle_crash() {
     for is_clean in [true, false] {
         let (one, two) = (&sole("one"), &sole("two"));
@@ -56,7 +56,7 @@ fn a_damaged_last_write_is_reported_and_salvaged_after_a_stop_or_an_idle_crash()
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_damaged_last_write_is_repaired_in_a_cluster() {
     let cluster = three(&[]);
     cluster.start_all().settle();

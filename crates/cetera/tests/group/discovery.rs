@@ -62,7 +62,7 @@ fn members_bootstrap_through_a_discovery_registry() {
 
 /// An etcd and a member of ours read the same from the registry: the order and the ids are the same.
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn etcd_and_cetera_discover_each_other_through_a_registry() {
     let real = |name| {
         let mut member = unlisted(name);

@@ -35,7 +35,7 @@ fn assert_rejects_requests(member: &Member) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_that_is_restored_alone_keeps_its_data_until_the_others_are_restored() {
     let dir = tempfile::tempdir().expect("a directory");
     let (cluster, snapshot) = (three(&[]), dir.path().join("snapshot.db"));

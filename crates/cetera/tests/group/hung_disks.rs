@@ -101,7 +101,7 @@ fn a_sole_member_serves_renewals_and_reads_while_its_disk_hangs() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_recovers() {
     let dir = tempfile::tempdir().expect("a directory");
     let cluster = start(&["one", "two", "three"]);
@@ -140,7 +140,7 @@ fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_rec
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_idle_follower_with_a_hung_disk_is_not_ready() {
     let cluster = start(&["one", "two", "three"]);
     let hung = &cluster[(cluster.leader() + 1) % 3];
@@ -158,7 +158,7 @@ fn an_idle_follower_with_a_hung_disk_is_not_ready() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_is_not_ready_while_only_its_disk_is_full() {
     let cluster = start(&["one", "two", "three"]);
     wait::until("the member to be ready", || readiness(&cluster[0]) == "ok\n");
@@ -173,7 +173,7 @@ fn a_member_is_not_ready_while_only_its_disk_is_full() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_shrink_does_not_keep_a_member_whose_disk_hangs_or_is_the_only_full_one() {
     let cluster = start(&["one", "two", "three"]);
     let leader = cluster.leader();

@@ -8,7 +8,7 @@ use crate::group::named;
 
 /// ID-5, L-1. etcd would give these members the same ID prefix, followed by nearly the same start time.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn members_with_similar_ids_use_unrelated_request_ids() {
     let cluster = named(&["one", "two"], &[]);
     let low_bits = |member: &Member, token: &str| member_id(&[member.peer_url()], token, None) as u16;

@@ -56,7 +56,7 @@ impl Sites {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn resets_cause_no_election_but_an_exit_behind_a_proxy_does() {
     let sites = Sites::start();
     let term = sites.term();
@@ -71,7 +71,7 @@ fn resets_cause_no_election_but_an_exit_behind_a_proxy_does() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn writes_resume_if_the_leaders_path_drops_large_packets() {
     let sites = Sites::start();
     sites.network.change(0, &[1, 2], |link| link.bytes_max = Some(1_400));
@@ -84,7 +84,7 @@ fn writes_resume_if_the_leaders_path_drops_large_packets() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn no_member_looks_healthy_if_every_path_drops_large_packets() {
     let sites = Sites::start();
     (0..2).for_each(|at| sites.network.change(at, &[at + 1, 2], |link| link.bytes_max = Some(1_400)));
@@ -96,7 +96,7 @@ fn no_member_looks_healthy_if_every_path_drops_large_packets() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_member_that_reaches_both_others_leads_despite_its_priority() {
     let sites = Sites::start();
     sites.network.change(0, &[1], |link| link.bytes_max = Some(0));

@@ -27,9 +27,9 @@ pub(super) fn findings(member: &Member, code: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_writer_a_lister_and_a_watch_leak_are_found_and_contained() {
-    let cluster = three(&["--bcrypt-cost=4"]);
+    let cluster = three(&[]);
     cluster.start_all().settle();
     let root = |arguments: &[&str]| cluster[0].ctl(&[&[ROOT], arguments].concat());
     for name in ["root", "writer", "lister", "leaker"] {
@@ -120,10 +120,10 @@ async fn a_writer_a_lister_and_a_watch_leak_are_found_and_contained() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_prefix_limit_survives_restarts_and_a_snapshot() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (cluster, file) = (three(&["--bcrypt-cost=4"]), dir.path().join("snapshot.db").display().to_string());
+    let (cluster, file) = (three(&[]), dir.path().join("snapshot.db").display().to_string());
     cluster.start_all().settle();
     let snapshot_has_bucket = || {
         cluster[0].ok(&["snapshot", "save", &file]);
@@ -171,7 +171,7 @@ fn a_prefix_limit_survives_restarts_and_a_snapshot() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_limit_is_reported_only_while_it_rejects_requests() {
     let member = sole("m");
     member.start_with(&["--max-request-bytes=1000"]).await_ready();
@@ -192,7 +192,7 @@ fn a_limit_is_reported_only_while_it_rejects_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn watches_take_over_the_share_of_an_absent_member_within_the_total() {
     let cluster = three(&[]);
     cluster.start_all().settle();
@@ -226,7 +226,7 @@ async fn watches_take_over_the_share_of_an_absent_member_within_the_total() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn transfers_slow_down_under_a_rate_limit() {
     let (member, dir) = (sole("m"), tempfile::tempdir().expect("a directory"));
     let file = dir.path().join("keys.jsonl").display().to_string();

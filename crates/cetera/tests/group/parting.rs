@@ -83,7 +83,7 @@ fn the_other_goes_on(restarts: bool) -> Option<()> {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_last_of_two_members_leads_even_if_it_missed_the_removal_commit() {
     for restarts in [false, true] {
         assert!((0..ATTEMPTS).any(|_| the_other_goes_on(restarts).is_some()), "restarts: {restarts}");

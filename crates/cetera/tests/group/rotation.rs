@@ -217,7 +217,7 @@ async fn renew(cluster: &[Member], members: &[Files], clients: &Files, load: &Lo
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn no_request_fails_while_certificates_are_renewed() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut cluster = three(&[]);
@@ -285,7 +285,7 @@ fn await_unusable(member: &Member) -> String {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_file_that_would_make_a_restart_fail_is_reported() {
     // The finding must name the first flag and its file.
     let cases = [
@@ -323,7 +323,7 @@ fn a_file_that_would_make_a_restart_fail_is_reported() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_repaired_or_unneeded_file_is_not_reported() {
     let cases = [
         ("--cert-file=@cert.pem --key-file=@key.pem", "", "rm key.pem"),

@@ -120,7 +120,7 @@ fn spans_join_the_callers_trace_directly_and_through_the_proxy_and_the_gateway()
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_rate_applies_only_without_a_valid_parent() {
     for (rate, expected) in [(0, 0..=0), (250_000, 15..=95), (1_000_000, 200..=200)] {
         let (member, collector) =
@@ -139,9 +139,9 @@ fn the_rate_applies_only_without_a_valid_parent() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn spans_show_bounded_keys_and_no_secrets() {
-    let (member, collector) = traced(&[ALWAYS, "--bcrypt-cost=4"]);
+    let (member, collector) = traced(&[ALWAYS]);
     let within = |trace| client(member.address(), &sampled(trace));
     put(member.address(), &sampled(1), &[b"\xffk", "é".repeat(9_000).as_bytes()].concat());
     let target_union = Some(TargetUnion::Value(SECRET.into()));
@@ -178,7 +178,7 @@ fn spans_show_bounded_keys_and_no_secrets() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn watchers_and_renewals_have_spans_before_their_streams_end() -> Result<(), Status> {
     let (member, collector) = traced(&[]);
     let client = client(member.address(), &sampled(1));
@@ -215,7 +215,7 @@ fn watchers_and_renewals_have_spans_before_their_streams_end() -> Result<(), Sta
 
 #[cfg(feature = "fault-hooks")]
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_slow_quorum_is_shown_as_consensus_on_every_kind_of_member() {
     let address = free_address();
     let (collector, flag) = (Collector::start(&address), format!("--distributed-tracing-address={address}"));
@@ -239,7 +239,7 @@ fn a_slow_quorum_is_shown_as_consensus_on_every_kind_of_member() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn only_transient_failures_are_retried() {
     let (member, collector) = traced(&[]);
     for (trace, code) in [(1, Code::InvalidArgument), (2, Code::Unavailable)] {
@@ -253,7 +253,7 @@ fn only_transient_failures_are_retried() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_silent_collector_loses_spans_and_delays_neither_requests_nor_shutdown() {
     let (member, silent) = (sole("one"), TcpListener::bind("127.0.0.1:0").unwrap());
     start(&member, &silent.local_addr().unwrap().to_string(), &[ALWAYS, "--memory-limit=64MiB", "--unsafe-no-fsync"]);

@@ -10,7 +10,7 @@ use crate::ctl::Ctl as _;
 use crate::group::{page, sole, three};
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn history_yields_before_the_quota_stops_writes() {
     let (cluster, value) = (three(&[]), "x".repeat(50_000));
     // Only one member has the flag, and it need not be the leader.
@@ -27,10 +27,10 @@ fn history_yields_before_the_quota_stops_writes() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_status_names_the_time_left_and_the_prefix_but_only_to_root_with_auth() {
     let (member, value) = (sole("one"), "x".repeat(20_000));
-    member.start_with(&["--quota-backend-bytes=30000000", "--bcrypt-cost=4"]).await_ready();
+    member.start_with(&["--quota-backend-bytes=30000000"]).await_ready();
     member.ok(&["put", "/small/key", "v"]);
     let fill_until_named = |login: &[&str], prefix: &str| {
         let text = &format!("fastest-growing prefix is {prefix}");

@@ -15,7 +15,7 @@ use crate::programs::{Implementation, cetera, etcd_minor};
 
 /// Starts an etcd member that leads, and a Cetera member that joins it.
 fn mixed(flags: &[&str]) -> Cluster {
-    let flags = [&["--bcrypt-cost=4", "--strict-reconfig-check=false"], flags].concat();
+    let flags = [&["--strict-reconfig-check=false"], flags].concat();
     let mut cluster = Cluster::start(Implementation::Etcd, 1, &flags);
     let joiner = cluster.add(true);
     cluster[joiner].start_as(Implementation::Cetera).await_ready();

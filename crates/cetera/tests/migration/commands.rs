@@ -69,7 +69,7 @@ fn a_cluster_that_never_ran_etcd_has_nothing_to_migrate() {
 #[test]
 #[ignore = "needs REAL_ETCD"]
 fn check_reports_what_it_can_about_an_etcd_cluster() {
-    let mut cluster = Cluster::start(Etcd, 3, &["--bcrypt-cost=4"]);
+    let mut cluster = Cluster::start(Etcd, 3, &[]);
     enable_auth(&mut cluster);
     let leader = cluster.leader();
     let member = &cluster[leader];
@@ -127,7 +127,7 @@ fn status_leads_through_a_rolling_migration_and_finalize_ends_it() {
 
 #[test]
 fn status_finds_a_lost_directory_through_that_member_alone() {
-    let mut cluster = Cluster::start(Cetera, 3, &["--bcrypt-cost=4"]);
+    let mut cluster = Cluster::start(Cetera, 3, &[]);
     enable_auth(&mut cluster);
     let status = ["status", "--wait", "--timeout=60s", "--user=root:pw"];
     succeed(&cluster[0], &status);
@@ -169,7 +169,7 @@ fn a_member_without_its_directory_outlives_a_recovery_that_etcd_forces() {
 #[ignore = "needs REAL_ETCD"]
 fn status_finds_a_lost_directory_although_that_member_rejects_new_tokens() {
     for converted in 1..=3 {
-        let mut cluster = Cluster::start(Etcd, 3, &["--bcrypt-cost=4"]);
+        let mut cluster = Cluster::start(Etcd, 3, &[]);
         enable_auth(&mut cluster);
         let status = ["status", "--wait", "--timeout=60s", "--user=root:pw"];
         for at in 0..converted {

@@ -13,8 +13,7 @@ use cetera_testbed::{Client, Cluster, Member};
 use crate::ctl::Ctl as _;
 use crate::programs::Implementation::{Cetera, Etcd};
 
-const FLAGS: [&str; 4] =
-    ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false", "--bcrypt-cost=4"];
+const FLAGS: [&str; 3] = ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false"];
 const ETCD_CHECKS: [&str; 3] = [
     "--feature-gates=InitialCorruptCheck=true,CompactHashCheck=true",
     "--corrupt-check-time=200ms",
@@ -63,7 +62,7 @@ fn lift_fence(member: &mut Member) {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn a_cetera_majority_yields_to_a_corrupt_etcd_member_until_the_operator_decides() {
     let mut cluster = Cluster::new(Cetera, 3, &FLAGS);
     cluster[0].launch.flags.extend(ETCD_CHECKS.map(String::from));

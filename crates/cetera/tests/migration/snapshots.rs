@@ -13,7 +13,6 @@ const FLAGS: &[&str] = &[
     "--strict-reconfig-check=false",
     "--heartbeat-interval=50",
     "--election-timeout=500",
-    "--bcrypt-cost=4",
     "--max-learners=2",
 ];
 const LEASE: i64 = 77;

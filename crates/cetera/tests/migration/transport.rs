@@ -9,7 +9,7 @@ use crate::ctl::Ctl as _;
 use crate::programs::Implementation::{Cetera, Etcd};
 use crate::programs::{Implementation, etcd_minor};
 
-const FLAGS: [&str; 2] = ["--strict-reconfig-check=false", "--bcrypt-cost=4"];
+const FLAGS: [&str; 1] = ["--strict-reconfig-check=false"];
 
 /// Adds and starts a learner, and promotes it through the member `via`.
 fn join(cluster: &mut Cluster, implementation: Implementation, via: usize) -> usize {

@@ -192,7 +192,7 @@ async fn read_lines(response: Option<http::Response<hyper::body::Incoming>>, fin
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn arbitrary_requests_of_a_restricted_user_reveal_no_other_keys() {
     let mut run = Run::start(|deployment| &deployment.tokens.restricted).await;
     let methods: Vec<_> = METHODS.iter().collect();
@@ -216,7 +216,7 @@ async fn arbitrary_requests_of_a_restricted_user_reveal_no_other_keys() {
 
 /// Root's requests pass the permission checks, so they also reach the Raft log and the administrative code.
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn arbitrary_requests_of_root_panic_no_process() {
     let mut run = Run::start(|deployment| &deployment.tokens.root).await;
     // These make most other calls fail or skip their checks.
@@ -242,7 +242,7 @@ async fn arbitrary_requests_of_root_panic_no_process() {
 
 /// Counts, sizes and comparisons can reveal a key without quoting it.
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn reads_of_a_restricted_user_do_not_depend_on_other_keys() {
     use MethodId as M;
     let mut deployment = Deployment::start(Place::alone().expect("free ports"), &[]).await;

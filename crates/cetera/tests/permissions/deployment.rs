@@ -73,7 +73,7 @@ impl Deployment {
     }
 
     pub(crate) async fn start_with(place: Place, flags: &[String], adjust: impl FnOnce(&mut Launch)) -> Deployment {
-        let mut member = Member::alone(CETERA, &place.name, &["--bcrypt-cost=4", "--unsafe-no-fsync"]);
+        let mut member = Member::alone(CETERA, &place.name, &["--unsafe-no-fsync"]);
         (member.launch.place, member.launch.log_level) = (place.clone(), "warn");
         member.launch.flags.extend_from_slice(flags);
         adjust(&mut member.launch);

@@ -213,7 +213,7 @@ impl Run {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn every_rpc_and_page_stays_within_its_memory_and_is_audited() {
     let mut run = Run::start().await;
     let skipped = run.lines_before("the first key").await.len() + 1;

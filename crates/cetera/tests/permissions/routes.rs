@@ -385,7 +385,7 @@ fn every_page_and_listener_has_a_policy() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_member_serves_each_route_only_where_and_to_whom_it_is_declared() {
     let (deployment, listeners) = member(&[
         ("--listen-client-urls", EVERYTHING),
@@ -397,7 +397,7 @@ async fn a_member_serves_each_route_only_where_and_to_whom_it_is_declared() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn separate_grpc_and_http_listeners_serve_only_their_own_routes() {
     let (deployment, listeners) = member(&[
         ("--listen-client-urls", &[Group::Grpc]),
@@ -408,7 +408,7 @@ async fn separate_grpc_and_http_listeners_serve_only_their_own_routes() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn proxies_serve_each_route_only_where_and_to_whom_it_is_declared() {
     let (mut deployment, endpoints) = member(&[("--listen-client-urls", EVERYTHING)]).await;
     let mut listeners = Vec::new();

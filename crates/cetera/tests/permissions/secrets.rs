@@ -83,7 +83,7 @@ const USAGES: &[Usage] = &[
 ];
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn no_output_quotes_a_private_key() {
     let dir = tempfile::tempdir().expect("a scratch directory");
     let text = std::fs::read_to_string(certificate("usual")).expect("a certificate and its key");

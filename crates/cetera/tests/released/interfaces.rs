@@ -100,14 +100,12 @@ fn every_grpc_method_has_its_number_and_kind() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn the_deployments_of_earlier_releases_keep_their_data() {
     open("c906508c", "--compression=off");
     open("5e7ed1af", "--compression=on");
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
 fn a_deployment_keeps_its_data_routes_metrics_and_output() {
     let deployment = open(RELEASE, "--compression=on");
     let directory = deployment.folder.path();

@@ -33,7 +33,7 @@ fn proxy(cluster: &Cluster, kind: &str, endpoint: &str, flags: &[&str]) -> (Serv
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_delete_that_does_not_fit_is_refused_with_a_command_that_works() {
     with_own_mounts(|| {
         const PREFIX: &str = "-it's\0$(binary)/";
@@ -57,10 +57,10 @@ fn a_delete_that_does_not_fit_is_refused_with_a_command_that_works() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_command_works_through_proxies_with_authentication_and_rate_limits() {
     with_own_mounts(|| {
-        let (_volumes, mut cluster) = start(&[400], &["--bcrypt-cost=4"]);
+        let (_volumes, mut cluster) = start(&[400], &[]);
         let (_proxy, inner) = proxy(&cluster, "grpc-proxy", cluster[0].address(), &["--namespace=tenant/"]);
         let (_gateway, address) = proxy(&cluster, "gateway", &inner, &[]);
         for line in [
@@ -98,7 +98,7 @@ fn the_command_works_through_proxies_with_authentication_and_rate_limits() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_huge_lease_expires_and_locks_are_released_on_a_full_disk() {
     with_own_mounts(|| {
         let (_volumes, cluster) = start(&[400; 3], &[]);
@@ -133,7 +133,7 @@ fn a_huge_lease_expires_and_locks_are_released_on_a_full_disk() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_advice_is_to_free_space_when_another_program_has_left_none_for_a_delete() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[400], &[]);

@@ -12,7 +12,7 @@ use super::{
 };
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_compaction_frees_space_on_a_tight_volume() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[900], &[]);
@@ -30,7 +30,7 @@ fn a_compaction_frees_space_on_a_tight_volume() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn writes_through_a_member_with_more_room_stop_when_the_quorum_is_full() {
     with_own_mounts(|| {
         for leader in [0, 1] {
@@ -48,7 +48,7 @@ fn writes_through_a_member_with_more_room_stop_when_the_quorum_is_full() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_without_room_falls_behind_and_does_not_stop_writes() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[1_400, 1_400, 220], &[]);
@@ -111,7 +111,7 @@ fn write_and_add_the_requested_space(member: &Member, volume: &Volume) {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_status_says_how_much_space_a_snapshot_lacks() {
     with_own_mounts(|| {
         let (volumes, cluster) = start_with_a_snapshot_that_does_not_fit();
@@ -124,7 +124,7 @@ fn the_status_says_how_much_space_a_snapshot_lacks() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_status_says_how_much_space_a_new_member_lacks() {
     with_own_mounts(|| {
         let (_volumes, mut cluster) = prepare(&[900], &[]);
@@ -148,7 +148,7 @@ fn the_status_says_how_much_space_a_new_member_lacks() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_refused_snapshot_is_replaced_once_the_store_has_shrunk() {
     with_own_mounts(|| {
         let (_volumes, cluster) = start_with_a_snapshot_that_does_not_fit();
@@ -162,7 +162,7 @@ fn a_refused_snapshot_is_replaced_once_the_store_has_shrunk() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn puts_resume_once_the_reserve_in_the_status_is_free() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[400], &[AUTO]);
@@ -178,7 +178,7 @@ fn puts_resume_once_the_reserve_in_the_status_is_free() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_status_suggests_deleting_keys_only_if_that_can_make_room() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[400], &[AUTO]);
@@ -199,7 +199,7 @@ fn the_status_suggests_deleting_keys_only_if_that_can_make_room() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_status_says_how_to_free_the_records_of_the_latest_delete() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[400], &[AUTO]);
@@ -223,7 +223,7 @@ fn the_status_says_how_to_free_the_records_of_the_latest_delete() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn members_restart_and_serve_reads_while_another_program_takes_every_byte() {
     with_own_mounts(|| {
         for sizes in [&[400][..], &[400; 3]] {
@@ -234,7 +234,7 @@ fn members_restart_and_serve_reads_while_another_program_takes_every_byte() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_quorum_serves_reads_if_another_program_fills_one_volume_before_the_others() {
     with_own_mounts(|| {
         let (volumes, cluster) = start(&[400; 3], &[]);

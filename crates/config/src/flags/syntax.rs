@@ -1,9 +1,11 @@
 //! Validates flag values and converts them to canonical form.
 
 use cetera_formats::{DURATION_SYNTAX, SWITCH_SYNTAX, Size, Unit, Url};
-use cetera_formats::{parse_bool, parse_duration, parse_flag_int, parse_flag_uint, parse_unsigned_duration};
+use cetera_formats::{
+    format_duration, parse_bool, parse_duration, parse_flag_int, parse_flag_uint, parse_unsigned_duration,
+};
 
-use super::{Flag, Kind, go_duration};
+use super::{Flag, Kind};
 
 const LEVELS: [&str; 7] = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"];
 
@@ -35,9 +37,9 @@ pub(super) fn canonical(kind: Kind, text: &str) -> Result<String, String> {
         Kind::Int => parse_flag_int(text).map(|n| n.to_string()).map_err(str::to_string),
         Kind::Uint => parse_flag_uint(text).map(|n| n.to_string()).map_err(str::to_string),
         // A negative duration becomes zero.
-        Kind::Duration => parse_duration(text).map(go_duration).map_err(|_| MALFORMED.to_string()),
+        Kind::Duration => parse_duration(text).map(format_duration).map_err(|_| MALFORMED.to_string()),
         Kind::Period => {
-            parse_unsigned_duration(text).map(go_duration).ok_or_else(|| format!("must be {DURATION_SYNTAX}"))
+            parse_unsigned_duration(text).map(format_duration).ok_or_else(|| format!("must be {DURATION_SYNTAX}"))
         }
         Kind::Size if text.is_empty() || text.eq_ignore_ascii_case("auto") => Ok("auto".to_string()),
         Kind::Size if Size::parse(text).is_some() => Ok(text.trim().to_string()),

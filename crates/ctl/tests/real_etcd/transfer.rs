@@ -270,20 +270,20 @@ fn cetera_with_low_limits_and_auth() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn etcd_exports_and_imports() {
     transfers(etcd_cluster(1, &[])[0].address()).await;
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn etcd_with_low_limits_and_auth() {
     let flags = LOW_LIMITS.map(|(name, value)| format!("--{name}={value}"));
     respects_limits_and_permissions(etcd_cluster(1, &flags.each_ref().map(String::as_str))[0].address());
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn etcd_with_client_certificates() {
     let folder = tempfile::tempdir().expect("a directory");
     let files = certificates(folder.path());

@@ -53,7 +53,7 @@ async fn no_kind_of_socket_raises_sigpipe() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn members_that_stop_under_load_raise_no_sigpipe() {
     if !is_isolated() {
         return;
@@ -79,7 +79,7 @@ async fn members_that_stop_under_load_raise_no_sigpipe() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn clients_and_peers_connect_when_the_program_uses_most_descriptors() {
     if !is_isolated() {
         return;
@@ -124,7 +124,7 @@ async fn a_full_client_port_leaves_descriptors_for_the_program() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_child_process_keeps_neither_ports_nor_the_directory() {
     if !is_isolated() {
         return;
@@ -158,7 +158,7 @@ async fn a_child_process_keeps_neither_ports_nor_the_directory() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_start_without_enough_descriptors_fails_cleanly() {
     if !is_isolated() {
         return;

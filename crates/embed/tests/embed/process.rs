@@ -208,7 +208,7 @@ async fn a_panic_is_reported_and_the_process_continues() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn three_processes_survive_sigkill_and_serve_etcdctl() {
     if let Ok(arguments) = env::var(CHILD) {
         let [dir, name, members, address] = arguments.lines().collect::<Vec<_>>()[..] else { panic!("{arguments}") };

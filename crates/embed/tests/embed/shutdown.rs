@@ -51,7 +51,7 @@ async fn dropped_guards_are_released_however_the_member_stops() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_release_without_a_quorum_does_not_prevent_the_shutdown() {
     let dir = tempdir().unwrap();
     let mut members = start_all(&three(&dir, "http")).await;
@@ -132,7 +132,7 @@ async fn a_watch_resumes_after_a_drop_but_not_after_a_shutdown() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_client_with_another_endpoint_keeps_its_watch() {
     let dir = tempdir().unwrap();
     let mut members = start_all(&three(&dir, "http")).await;
@@ -157,7 +157,7 @@ async fn cancel_until<F: Future>(call: impl Fn() -> F, is_reached: impl AsyncFn(
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn shutdown_waits_for_the_item_of_a_canceled_dequeue() {
     let dir = tempdir().unwrap();
     let options = Options::new(&dir).flag("unsafe-no-fsync", "true");

@@ -35,7 +35,7 @@ async fn add_one(client: &Client, lock: &Guard) -> Result<(), Error> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn a_lock_has_one_holder_during_cluster_faults() -> Result<(), Error> {
     let etcd = etcd_cluster(3, &[]);
     let mut gates = Vec::new();

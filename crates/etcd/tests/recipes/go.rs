@@ -14,7 +14,7 @@ async fn add_one(file: &Path) {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn etcdctl_and_a_mutex_never_hold_a_lock_together() -> Result<(), Error> {
     let etcdctl = cetera_testbed::etcd::etcd_program("etcdctl");
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -5,7 +5,8 @@
 use std::ffi::OsString;
 
 use cetera_config::Config;
-use cetera_config::flags::{Effect, Note, Stop, Values, parse_duration};
+use cetera_config::flags::{Effect, Note, Stop, Values};
+use cetera_formats::parse_unsigned_duration;
 use cetera_state::auth::token_options::TokenOptions;
 use serde_json::Value;
 
@@ -90,7 +91,7 @@ fn has_invalid_token_options(arguments: &[OsString], environment: Vec<(String, S
     let _ = values.parse(arguments, notes);
     let _ = values.parse_environment(environment.into_iter(), notes);
     let _ = values.replace_by_file(notes);
-    TokenOptions::parse(values.text("auth-token"), parse_duration).is_err()
+    TokenOptions::parse(values.text("auth-token"), parse_unsigned_duration).is_err()
 }
 
 fn command_line(page: &[u8]) -> Result<Vec<OsString>, String> {

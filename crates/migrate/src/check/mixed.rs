@@ -1,6 +1,7 @@
 //! Checks the settings that matter while etcd members and Cetera members share a cluster.
 
-use cetera_config::flags::{gates, parse_duration};
+use cetera_config::flags::gates;
+use cetera_formats::parse_unsigned_duration;
 use cetera_state::auth::token_options::TokenOptions;
 
 use super::flags::Flags;
@@ -50,7 +51,7 @@ fn comparable(flags: &Flags, name: &str) -> String {
 }
 
 fn tokens(flags: &Flags) -> Option<TokenOptions> {
-    TokenOptions::parse(flags.values.text("auth-token"), parse_duration).ok()
+    TokenOptions::parse(flags.values.text("auth-token"), parse_unsigned_duration).ok()
 }
 
 /// Checks one etcd member. Its `metrics` show the feature gates however they were set, but only since etcd 3.6.

@@ -165,7 +165,7 @@ async fn watches_get_only_the_restored_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn an_idle_watch_resumes_where_its_client_would_after_a_restore() {
     let _turn = TURN.lock().await;
     for is_compacted in [false, true] {

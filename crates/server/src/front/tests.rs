@@ -428,7 +428,7 @@ fn bidirectional_streams_end_cleanly() {
 
 /// Some clients half-close in a separate frame, which may arrive after the response.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_client_that_ends_its_requests_late_keeps_its_connection() {
     let server = start(1);
     client(async {

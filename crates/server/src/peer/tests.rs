@@ -333,7 +333,7 @@ fn malformed_input_closes_only_its_connection() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_behind_the_retained_log_is_sent_a_snapshot() {
     let mut group = Group::forgetful(3);
     let laggard = (group.leader() + 1) % 3;

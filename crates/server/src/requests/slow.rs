@@ -141,7 +141,7 @@ impl Slow {
             );
             let start = clock::unix_ms().saturating_sub(took.as_millis() as u64);
             let shown = |(step, took): &(&str, Duration)| {
-                format!("'{step}'  (duration: {})", cetera_config::flags::go_duration(*took))
+                format!("'{step}'  (duration: {})", cetera_formats::format_duration(*took))
             };
             log::info!(
                 "trace",

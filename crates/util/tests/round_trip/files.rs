@@ -52,7 +52,7 @@ fn written_again(file: &Path) -> PathBuf {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn snapshots_round_trip_through_etcd() {
     let etcd = etcd_cluster(1, &[]);
     let (from, folder) = (etcd[0].address(), tempfile::tempdir().expect("a folder"));
@@ -89,7 +89,7 @@ async fn snapshots_round_trip_through_etcd() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 async fn an_empty_store() {
     let etcd = etcd_cluster(1, &[]);
     let folder = tempfile::tempdir().expect("a folder");

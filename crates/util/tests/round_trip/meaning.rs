@@ -42,7 +42,7 @@ async fn revision(endpoint: &str) -> i64 {
 }
 
 #[tokio::test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_compaction_above_the_last_record_sets_the_revision() {
     check_late_compactions(false).await;
 }

@@ -24,8 +24,7 @@ const REPLICA: usize = 3;
 
 pub(super) const PASSWORD: &str = "secret";
 pub(super) const SHORT_TIMEOUT: &str = "--election-timeout=1000";
-const FLAGS: [&str; 4] =
-    ["--election-timeout=30000", "--unsafe-no-fsync", "--bcrypt-cost=4", "--watch-progress-notify-interval=100ms"];
+const FLAGS: [&str; 3] = ["--election-timeout=30000", "--unsafe-no-fsync", "--watch-progress-notify-interval=100ms"];
 
 pub(super) struct Deployment {
     _proxy: Option<Server>,

@@ -169,7 +169,7 @@ const HEAD: &str = "\
 # Injected bugs
 
 The simulator must find each of these [deliberate bugs](simulator.md#injected-bugs) with a seed that passes without the
-bug. `cargo xtask plants` searches the first 600 seeds and generates this page. `./scripts/test --all` repeats the
+bug. `cargo xtask plants` searches the first 600 seeds and generates this page. `./scripts/test --long` repeats the
 search, starting with the seed listed here.
 
 To reproduce a row, run the simulator with `--plain --plant BUG` and the row's options. The last column names the first

@@ -54,7 +54,7 @@ impl Site {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_volume_that_returns_after_an_automatic_restore_is_served_only_by_force() {
     let site = Site::with_backup(1);
     site.put_and_restore(0, "old");
@@ -78,7 +78,7 @@ fn a_volume_that_returns_after_an_automatic_restore_is_served_only_by_force() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_copy_that_is_older_than_the_archive_is_not_served() {
     let site = Site::with_backup(1);
     let old = site.snapshot_volume(0);
@@ -94,7 +94,7 @@ fn a_copy_that_is_older_than_the_archive_is_not_served() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn dropped_members_leave_the_archive_to_the_forced_one() {
     let site = Site::with_backup(3);
     site.put_and_restore(0, "old");
@@ -110,7 +110,7 @@ fn dropped_members_leave_the_archive_to_the_forced_one() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_second_installation_never_takes_the_archive_from_an_idle_owner() {
     let site = Site::with_backup(1);
     site.put_and_restore(0, "production");
@@ -149,7 +149,7 @@ fn a_public_key_alone_does_not_promise_an_automatic_restore() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn one_member_with_the_archive_keeps_the_others_from_serving_old_copies() {
     let mut site = Site::with_backup(3);
     let old = [0, 1, 2].map(|at| site.snapshot_volume(at));
@@ -165,7 +165,7 @@ fn one_member_with_the_archive_keeps_the_others_from_serving_old_copies() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_restore_waits_for_a_slow_owner_instead_of_returning_a_drill() {
     let site = Site::with_backup(1);
     site.put_and_restore(0, "production");
@@ -179,7 +179,7 @@ fn a_restore_waits_for_a_slow_owner_instead_of_returning_a_drill() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_automatic_restore_is_promised_only_if_every_member_has_the_flag() {
     let site = Site::with_backup(2);
     site.start(0, &["--backup-auto-restore"]);
@@ -192,7 +192,7 @@ fn an_automatic_restore_is_promised_only_if_every_member_has_the_flag() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn one_member_with_the_archive_tells_the_others_of_a_recovery() {
     let mut site = Site::with_backup(3);
     site.put_and_restore(0, "old");

@@ -12,7 +12,7 @@ use crate::group::listing;
 use crate::programs::CETERA;
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_existing_cluster_adopts_auto_and_replaces_every_member() {
     let mut site = Site { flags: vec!["--initial-cluster-state=new".to_owned()], ..Site::new(3) }.bootstrap();
     site.flags.clear();
@@ -30,7 +30,7 @@ fn an_existing_cluster_adopts_auto_and_replaces_every_member() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_cluster_grows_shrinks_and_grows_again_on_the_same_volumes() {
     let mut site = Site { flags: vec!["--wal-dir={}.wal".to_owned()], ..Site::new(1) }.bootstrap();
     site.size = 3;
@@ -59,7 +59,7 @@ fn a_cluster_grows_shrinks_and_grows_again_on_the_same_volumes() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_wiped_member_whose_list_predates_the_others_rejoins() {
     let mut site = Site::new(1).bootstrap();
     site.size = 3;
@@ -71,7 +71,7 @@ fn a_wiped_member_whose_list_predates_the_others_rejoins() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_that_was_removed_while_it_was_down_rejoins_and_keeps_its_data() {
     let site = Site::new(3).bootstrap();
     site.hosts[2].kill();
@@ -85,7 +85,7 @@ fn a_member_that_was_removed_while_it_was_down_rejoins_and_keeps_its_data() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_starting_member_is_unready_while_the_cluster_cannot_lose_another() {
     let site = Site::new(3).bootstrap();
     site.hosts[2].kill();
@@ -106,7 +106,7 @@ pub(super) fn with_auth(mut site: Site) -> Site {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn with_auth_and_no_peer_certificates_only_known_addresses_join() {
     let mut site = with_auth(Site::new(3)).bootstrap();
     let error = ctl(site.hosts[0].address(), &["get", "key"]).expect_err("it needs a login");
@@ -145,7 +145,7 @@ fn with_auth_a_verified_peer_joins_at_a_new_address() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn one_weak_member_neither_starts_a_cluster_nor_admits_another() {
     let site = with_peer_tls(Site::new(2));
     let plain = |at: usize, spare: usize| {

@@ -5,7 +5,7 @@ use crate::ctl::Ctl as _;
 use crate::group::{listing, sole};
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_bootstrap_waits_for_every_member_and_for_equal_lists() {
     let site = Site::new(3);
     (0..2).for_each(|at| site.start(at, &[]));
@@ -41,7 +41,7 @@ fn a_duplicate_name_or_a_wrong_token_changes_nothing() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_volume_from_another_cluster_is_kept_and_never_served() {
     let site = Site::new(1).bootstrap();
     let foreign = site.hosts.dir.path().join("foreign");
@@ -64,7 +64,7 @@ fn a_volume_from_another_cluster_is_kept_and_never_served() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_lost_majority_waits_for_the_operator() {
     let site = Site::new(3).bootstrap();
     let request = site.hosts[2].data_dir().join("force-new-cluster");

@@ -26,7 +26,7 @@ impl Site {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_replica_serves_every_client_and_never_votes() {
     let mut site = Site::new(3).bootstrap().with_replica();
     until("a healthy status", || site.await_status(REPLICA, "m3 is a read replica, and is up to date") == Some(0));
@@ -58,7 +58,7 @@ fn a_replica_serves_every_client_and_never_votes() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_dead_replica_does_not_block_the_replacement_of_a_voter() {
     let site = Site::new(3).bootstrap().with_replica();
     site.hosts[REPLICA].kill();
@@ -74,7 +74,7 @@ fn a_dead_replica_does_not_block_the_replacement_of_a_voter() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_replicas_quota_does_not_stop_the_voters_writes() {
     let site = Site::new(1).bootstrap();
     site.start_replica(REPLICA, &["--read-replica", "--quota-backend-bytes=65536"]);
@@ -86,7 +86,7 @@ fn a_replicas_quota_does_not_stop_the_voters_writes() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn writes_through_a_replica_stop_at_the_voters_quota() {
     let site = Site::new(1).bootstrap();
     site.start(0, &["--quota-backend-bytes=1000000"]);
@@ -99,7 +99,7 @@ fn writes_through_a_replica_stop_at_the_voters_quota() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_empty_voters_status_compares_the_replica() {
     let site = Site::new(3).bootstrap().with_replica();
     // Without a leader, each expected status lasts until the test's next step.
@@ -128,7 +128,7 @@ fn an_empty_voters_status_compares_the_replica() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_cluster_continues_from_a_replica_after_every_voter_is_lost() {
     let mut site = Site::new(3).bootstrap().with_replica();
     (0..3).for_each(|at| site.hosts[at].wipe());

@@ -23,7 +23,7 @@ fn header(site: &Site, field: &str) -> i64 {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_backup_is_restored_only_when_every_member_opts_in() {
     let mut site = Site::new(3);
     let url = format!("file://{}/backup", site.hosts.dir.path().display());
@@ -54,7 +54,7 @@ fn the_backup_is_restored_only_when_every_member_opts_in() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_cluster_that_is_lost_before_its_first_base_is_restored_only_from_its_own_origin() {
     let site = Site::with_backup(1);
     let (member, dir) = (&site.hosts[0], site.hosts.dir.path());
@@ -122,7 +122,7 @@ fn the_backup_of_a_cluster_that_is_still_writing_is_not_restored() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_term_rises_with_every_recovery() {
     let mut site = Site::with_backup(1);
     let (file, mut term) = (site.hosts.dir.path().join("first.db"), header(&site, "raft_term"));
@@ -147,7 +147,7 @@ fn the_term_rises_with_every_recovery() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_automatic_restore_waits_until_a_replica_proves_to_be_older() {
     let mut site = Site::with_backup(1).with_replica();
     site.hosts[REPLICA].kill();
@@ -166,7 +166,7 @@ fn an_automatic_restore_waits_until_a_replica_proves_to_be_older() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_automatic_restore_never_replaces_a_newer_replica() {
     let mut site = Site::with_backup(1).with_replica();
     site.put_and_restore(0, "archived");
@@ -186,7 +186,7 @@ fn an_automatic_restore_never_replaces_a_newer_replica() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn several_members_never_serve_the_term_of_an_old_snapshot() {
     let site = Site::with_backup(2);
     let (file, mut term) = (site.hosts.dir.path().join("first.db"), header(&site, "raft_term"));
@@ -208,7 +208,7 @@ fn several_members_never_serve_the_term_of_an_old_snapshot() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn an_archive_that_replaced_a_missing_one_is_not_restored_automatically() {
     let site = Site::with_backup(1);
     site.put_and_restore(0, "archived");

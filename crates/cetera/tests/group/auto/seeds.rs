@@ -4,7 +4,7 @@ use super::Site;
 use crate::ctl::Ctl as _;
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_new_cluster_starts_from_an_earlier_point_of_a_growing_archive() {
     let source = Site::with_backup(1);
     source.put_and_restore(0, "earlier");
@@ -27,7 +27,7 @@ fn a_new_cluster_starts_from_an_earlier_point_of_a_growing_archive() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_snapshot_is_restored_only_into_a_cluster_that_never_existed() {
     let mut site = Site::new(1).bootstrap();
     let file = site.hosts.dir.path().join("snapshot.db");

@@ -102,7 +102,7 @@ fn a_member_keeps_running_if_a_write_needs_a_new_file_in_its_deleted_directory()
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn root_saves_the_last_copy_with_its_password_after_every_directory_is_deleted() {
     for is_signed in [false, true] {
         let mut site = with_auth(Site::new(3));
@@ -143,7 +143,7 @@ fn root_saves_the_last_copy_with_its_password_after_every_directory_is_deleted()
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_without_its_directory_logs_in_root_only_while_the_others_lack_a_quorum() {
     let mut cluster = Cluster::start(CETERA, 3, &[]);
     let leader = cluster.settle();
@@ -167,7 +167,7 @@ fn a_member_without_its_directory_logs_in_root_only_while_the_others_lack_a_quor
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn writes_fail_over_from_a_member_that_has_lost_its_directory() {
     let cluster = Cluster::start(CETERA, 3, &[]);
     let leader = cluster.settle();
@@ -183,7 +183,7 @@ fn writes_fail_over_from_a_member_that_has_lost_its_directory() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_member_whose_directory_is_deleted_or_reverted_is_replaced() {
     let site = Site::new(3).bootstrap();
     let began = Instant::now();
@@ -207,7 +207,7 @@ fn a_member_whose_directory_is_deleted_or_reverted_is_replaced() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_reverted_majority_does_not_outvote_the_current_member() {
     let site = Site::new(3).bootstrap();
     let old = [0, 1].map(|at| site.snapshot_volume(at));
@@ -223,7 +223,7 @@ fn a_reverted_majority_does_not_outvote_the_current_member() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_first_member_does_not_serve_a_copy_from_before_the_cluster_grew() {
     let mut site = Site::new(1).bootstrap();
     let (old, alone) = (site.snapshot_volume(0), listing([&site.hosts[0]]));
@@ -240,7 +240,7 @@ fn the_first_member_does_not_serve_a_copy_from_before_the_cluster_grew() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn dropped_members_stay_down_until_one_of_them_is_forced() {
     let site = Site::new(3).bootstrap();
     site.hosts[1..].iter().for_each(Member::kill);
@@ -267,7 +267,7 @@ fn dropped_members_stay_down_until_one_of_them_is_forced() {
 
 /// The newer data differs only in a user, so all members have the same revision.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn the_newest_copy_is_recommended_and_outlives_a_forced_recovery() {
     let site = with_auth(Site::new(3)).bootstrap();
     settle(&site.hosts[..3]);
@@ -295,7 +295,7 @@ fn the_newest_copy_is_recommended_and_outlives_a_forced_recovery() {
 }
 
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn a_surviving_wal_is_set_aside_only_when_the_member_is_admitted() {
     let mut site = Site::new(3);
     site.flags = vec!["--wal-dir={}.wal".to_owned()];

@@ -50,7 +50,7 @@ fn first_segment(wal_dir: &Path) -> PathBuf {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn etcd_fails_on_a_converted_directory_and_starts_on_a_copy_of_the_backup() {
     let mut cluster = Cluster::new(Cetera, 1, &FAST);
     let (member, wal_dir) = (&mut cluster.members[0], cluster.dir.path().join("wal"));
@@ -80,7 +80,7 @@ fn etcd_fails_on_a_converted_directory_and_starts_on_a_copy_of_the_backup() {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn a_refused_directory_still_starts_under_etcd() {
     let mut cluster = etcd_cluster(1, &[]);
     let mut second = Cluster::new(Cetera, 1, &FAST);
@@ -139,7 +139,7 @@ fn a_refused_directory_still_starts_under_etcd() {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn force_new_cluster_continues_alone_on_an_etcd_directory() {
     let mut cluster = etcd_cluster(2, &[]);
     cluster[0].await_ready();
@@ -150,7 +150,7 @@ fn force_new_cluster_continues_alone_on_an_etcd_directory() {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn a_joiner_that_received_nothing_catches_up() {
     assert!(etcd_minor() > 5, "this test needs etcd 3.6 or newer, because 3.5 cannot share a cluster with Cetera");
     let mut cluster = etcd_cluster(1, &[]);
@@ -177,7 +177,7 @@ fn a_joiner_that_received_nothing_catches_up() {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn stock_restores_form_an_ordinary_cluster_with_native_ones() {
     let source = etcd_cluster(1, &[]);
     let file = source.dir.path().join("saved.db");
@@ -203,7 +203,7 @@ fn stock_restores_form_an_ordinary_cluster_with_native_ones() {
 }
 
 #[test]
-#[ignore = "needs etcd: run ./scripts/test --all"]
+#[ignore = "needs etcd: run ./scripts/test --long"]
 fn a_stock_restore_is_not_converted_while_its_cluster_runs_on_etcds_log() {
     let source = etcd_cluster(1, &[]);
     let file = source.dir.path().join("saved.db");
@@ -224,7 +224,7 @@ fn a_stock_restore_is_not_converted_while_its_cluster_runs_on_etcds_log() {
 }
 
 #[test]
-#[ignore = "needs etcd and root: run ./scripts/test --all"]
+#[ignore = "needs etcd and root: run ./scripts/test --long"]
 fn every_directory_may_be_a_mount_point() {
     let mut cluster = etcd_cluster(1, &[]);
     let member = &mut cluster.members[0];

@@ -15,8 +15,8 @@ use super::workload::{Session, Workload};
 use crate::programs::Implementation::Etcd;
 
 /// The flags of both implementations. The short timeouts make elections cheap.
-pub(super) const FLAGS: [&str; 4] =
-    ["--heartbeat-interval=30", "--election-timeout=300", "--bcrypt-cost=4", "--strict-reconfig-check=false"];
+pub(super) const FLAGS: [&str; 3] =
+    ["--heartbeat-interval=30", "--election-timeout=300", "--strict-reconfig-check=false"];
 
 pub(super) struct Run {
     pub(super) cluster: Cluster,

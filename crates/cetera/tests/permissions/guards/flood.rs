@@ -75,7 +75,7 @@ async fn flood(address: String, token: Option<String>, seed: u64, requests: Arc<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 async fn a_member_with_128_mib_serves_an_ordinary_client_beside_50_greedy_ones() {
     let dir = tempfile::tempdir().expect("a scratch directory");
     let flags = ["--memory-limit=128MiB".to_owned(), format!("--audit-log={}", dir.path().join("audit.log").display())];

@@ -54,7 +54,7 @@ fn a_path_without_a_leading_slash_is_rejected() {
 
 /// CVE-2023-45288: endless request headers.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn endless_headers_close_the_connection() {
     const TAKEN_MAX: usize = 32 << 20;
     let server = start(1);
@@ -87,7 +87,7 @@ fn endless_headers_close_the_connection() {
 
 /// CVE-2023-44487, GHSA-hrxh-6v49-42gf: streams that are reset immediately never count as open.
 #[test]
-#[ignore = "slow: run ./scripts/test --all"]
+#[ignore = "slow: run ./scripts/test --long"]
 fn rapidly_reset_calls_are_released() {
     const CALLS: u32 = 20_000;
     let server = start_with(1, 10);
