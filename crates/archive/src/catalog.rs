@@ -216,7 +216,7 @@ impl Catalog {
     }
 
     /// Returns the base marks, the ends of the chunks and the head, in that order.
-    pub fn marks(&self) -> impl Iterator<Item = Mark> {
+    pub(crate) fn marks(&self) -> impl Iterator<Item = Mark> {
         let bases = self.bases.iter().map(|base| base.manifest.mark);
         bases.chain(self.chunks.iter().map(|(name, _)| name.end())).chain(self.head.as_ref().map(|head| head.mark))
     }

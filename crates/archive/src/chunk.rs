@@ -81,7 +81,7 @@ pub fn encode(
 }
 
 /// Writes one encoded `raftpb.Entry`.
-pub fn write_entry(out: &mut dyn Write, entry: &[u8]) -> io::Result<()> {
+pub(crate) fn write_entry(out: &mut dyn Write, entry: &[u8]) -> io::Result<()> {
     out.write_all(&u32::try_from(entry.len()).map_err(io::Error::other)?.to_le_bytes())?;
     out.write_all(entry)
 }

@@ -47,16 +47,16 @@ pub fn heads(timeline: u32) -> String {
 }
 
 /// Numbers are consecutive from 1, so that the last head can be found by reading if a listing omits it.
-pub fn numbered_head(timeline: u32, number: u64) -> String {
+pub(crate) fn numbered_head(timeline: u32, number: u64) -> String {
     format!("{}/{number:020}.json", heads(timeline))
 }
 
 /// Returns the path of the head, given the number of the last numbered head or 0.
-pub fn current_head(timeline: u32, numbered: u64) -> String {
+pub(crate) fn current_head(timeline: u32, numbered: u64) -> String {
     if numbered == 0 { head(timeline) } else { numbered_head(timeline, numbered) }
 }
 
-pub fn parse_numbered_head(timeline: u32, path: &str) -> Option<u64> {
+pub(crate) fn parse_numbered_head(timeline: u32, path: &str) -> Option<u64> {
     let number = path.rsplit_once('/')?.1.strip_suffix(".json")?.parse().ok()?;
     (number < u64::MAX && numbered_head(timeline, number) == path).then_some(number)
 }
@@ -90,7 +90,7 @@ impl BaseName {
     }
 
     /// Returns the base whose manifest is at `path`. A base is complete once it has one.
-    pub fn parse_manifest(timeline: u32, path: &str) -> Option<Self> {
+    pub(crate) fn parse_manifest(timeline: u32, path: &str) -> Option<Self> {
         Self::parse(timeline, path).filter(|(_, file)| *file == MANIFEST).map(|(name, _)| name)
     }
 }

@@ -103,7 +103,7 @@ pub struct Rewind {
 }
 
 /// The number of [`Rewind`]s that a member keeps apart. It merges the oldest ones.
-pub const REWINDS_MAX: usize = 16;
+pub(crate) const REWINDS_MAX: usize = 16;
 
 /// The state hash at a log index. Two hashes are comparable only if `finished_compaction` is equal.
 #[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -131,7 +131,7 @@ pub struct Epoch {
 
 impl Epoch {
     /// Returns whether no other log can have this epoch.
-    pub fn is_identified(self) -> bool {
+    pub(crate) fn is_identified(self) -> bool {
         self.mark.0 != 0 || self.lineage.is_some()
     }
 
@@ -143,7 +143,7 @@ impl Epoch {
 
     /// Returns the fingerprint of the epochs that precede the one at `index`, back to the last one with a request or
     /// to the start of the log.
-    pub fn lineage_at(epochs: &Epochs, index: u64) -> Option<Hex> {
+    pub(crate) fn lineage_at(epochs: &Epochs, index: u64) -> Option<Hex> {
         let (_, earlier) = epochs.through(index).split_last()?;
         let is_complete = !epochs.through(1).is_empty();
         let start = earlier.iter().rposition(|epoch| epoch.mark != 0).or(is_complete.then_some(0))?;
@@ -210,7 +210,7 @@ pub struct Head {
 
 /// States that a timeline has taken over the archive from all earlier ones. See [`crate::succession`].
 #[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Owner {
+pub(crate) struct Owner {
     pub timeline_id: Hex,
 }
 

@@ -42,7 +42,7 @@ use crate::catalog::{Base, Catalog};
 use crate::records::{Hex, Mark};
 
 /// Clients may have seen this many revisions that were never archived.
-pub const BUMP_MARGIN: u64 = 1_000_000_000;
+pub(crate) const BUMP_MARGIN: u64 = 1_000_000_000;
 
 /// A restored state, for [`crate::snapshot::write`].
 #[derive(Debug)]

@@ -21,7 +21,7 @@ const FILES: [&str; 4] = ["snapshot.db.zst", "snapshot.db.zst.age", "tables.zst"
 
 /// The outcome of a cleanup.
 #[derive(Debug, Default)]
-pub struct Pruned {
+pub(crate) struct Pruned {
     /// The base that now starts the timeline, if the cleanup deleted what preceded it.
     pub kept: Option<Mark>,
     /// The number of manifests and chunks deleted, and the size of all deleted objects.
@@ -35,7 +35,7 @@ pub struct Pruned {
 /// Deletes what the timeline in `catalog` does not need for the last `window_ms`. A window of 0 keeps everything.
 ///
 /// If the cleanup fails or the process crashes, the archive remains valid and the next cleanup finishes the job.
-pub fn prune(store: &dyn Store, catalog: &Catalog, now_ms: u64, window_ms: u64) -> Result<Pruned, Error> {
+pub(crate) fn prune(store: &dyn Store, catalog: &Catalog, now_ms: u64, window_ms: u64) -> Result<Pruned, Error> {
     let mut cleanup = Cleanup { store, catalog, now_ms, pruned: Pruned::default() };
     if window_ms > 0 {
         cleanup.delete_expired(window_ms)?;
@@ -48,7 +48,7 @@ pub fn prune(store: &dyn Store, catalog: &Catalog, now_ms: u64, window_ms: u64) 
 /// Reads both files of a base back, and compares their sizes and checksums with its manifest. This needs no key.
 ///
 /// A missing or damaged file is [`Error::Corrupt`]. Other errors say nothing about the base.
-pub fn check_base(store: &dyn Store, timeline: u32, base: &Base) -> Result<(), Error> {
+pub(crate) fn check_base(store: &dyn Store, timeline: u32, base: &Base) -> Result<(), Error> {
     let files = [&base.manifest.tables, &base.manifest.snapshot];
     files.into_iter().try_for_each(|file| check_file(store, &base.name.path(timeline, &file.name), file))
 }

@@ -166,7 +166,7 @@ impl Values {
         self.values.get(name).map(|v| &v.flag)
     }
 
-    pub fn find_letter(&self, letter: char) -> Option<&Flag> {
+    pub(crate) fn find_letter(&self, letter: char) -> Option<&Flag> {
         self.values.values().map(|v| &v.flag).find(|f| f.letter == Some(letter))
     }
 

@@ -30,6 +30,6 @@ pub const KEY_BYTES_MAX: usize = 32 << 10;
 /// Maximum length of a value, in bytes. This is also Cetera's limit for a revision's payload.
 pub const VALUE_BYTES_MAX: usize = 1 << 30;
 /// Maximum number of buckets in a file. etcd uses ten.
-pub const BUCKETS_MAX: usize = 1_000;
+pub(crate) const BUCKETS_MAX: usize = 1_000;
 /// Default page size, in bytes.
 pub const PAGE_BYTES: usize = 4 << 10;

@@ -22,9 +22,9 @@ mod tests;
 
 pub use self::{
     facts::{Auth, Cluster, Meta},
-    record::{Records, record_key},
+    record::Records,
     row::{Removed, Row},
-    tables::{TABLES_BYTES_MAX, Tables},
+    tables::Tables,
 };
 pub use cetera_proto::{
     authpb::{Role, User},

@@ -55,7 +55,7 @@ pub const STORAGE_VERSION: &str = "3.7.0";
 /// Cetera's name and version, reported in place of the commit if that is unknown.
 pub const GIT_SHA: &str = concat!("cetera-", env!("CARGO_PKG_VERSION"));
 /// The quota when `--quota-backend-bytes` is 0 (`DefaultQuotaBytes`).
-pub const QUOTA_DEFAULT_BYTES: u64 = 2 << 30;
+pub(crate) const QUOTA_DEFAULT_BYTES: u64 = 2 << 30;
 /// `DefaultInitialAdvertisePeerURLs`.
 const PEER_URL_DEFAULT: &str = "http://localhost:2380";
 /// `DefaultAdvertiseClientURLs`.

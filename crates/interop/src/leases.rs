@@ -45,7 +45,7 @@ impl LeaseCall {
     }
 
     /// Decodes the leader's response. Returns `None` if the call failed and should be retried.
-    pub fn reply(self, status: u16, body: Bytes) -> Option<Reply> {
+    pub(crate) fn reply(self, status: u16, body: Bytes) -> Option<Reply> {
         // A proxy or a member that is still starting can also respond with 404.
         let is_missing = status == 404 && body.trim_ascii_end() == b"lease not found";
         match self {

@@ -43,7 +43,7 @@ impl Access {
     }
 
     /// Returns whether `origin` is listed explicitly.
-    pub fn names_origin(&self, origin: &str) -> bool {
+    pub(crate) fn names_origin(&self, origin: &str) -> bool {
         origin != "*" && self.origins.contains(&normalize_origin(origin))
     }
 

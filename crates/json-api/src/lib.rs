@@ -4,7 +4,7 @@
 //!
 //! [`route`] finds the RPC, [`Values`] splits the body into JSON values, and [`Call::request`] converts each to a
 //! message. [`Call::response`], [`Call::line`] and [`Status`] encode the result, and a [`Transcoder`] encodes one that
-//! arrives in pieces. [`Metadata`] maps headers, and [`Access`] checks origins and hosts. [`hide_mistyped_fields`]
+//! arrives in pieces. [`Metadata`] maps headers, and [`Access`] checks origins and hosts. [`inspect_request`]
 //! applies the same schema to protobuf requests.
 //!
 //! Output and errors match etcd 3.7.4 byte for byte (see `tests/recorded`). Where Go varies whitespace by a hash of the
@@ -39,7 +39,7 @@ pub use route::{Route, calls, route};
 pub use status::Status;
 pub use transcoder::Transcoder;
 pub use values::Values;
-pub use wire_types::{hide_mistyped_fields, inspect_request};
+pub use wire_types::inspect_request;
 
 #[cfg(test)]
 mod tests;

@@ -37,11 +37,7 @@ static REQUESTS: LazyLock<Vec<Option<usize>>> = LazyLock::new(|| {
 });
 
 /// Turns fields with the wrong wire type into unknown fields. Returns any other request unchanged, without copying it.
-pub fn hide_mistyped_fields(method: &Method, request: Bytes) -> Bytes {
-    inspect_request(method, request).0
-}
-
-/// Works like [`hide_mistyped_fields`], and also counts the list elements that decoding the request would allocate.
+/// Also counts the list elements that decoding the request would allocate.
 /// An element of a nested list counts twice, because the response also describes every level above it.
 pub fn inspect_request(method: &Method, request: Bytes) -> (Bytes, usize) {
     let Some(message) = REQUESTS[method.id as usize] else { return (request, 0) };
@@ -138,7 +134,7 @@ mod tests {
     use super::*;
 
     fn hidden(method: MethodId, request: &[u8]) -> Bytes {
-        hide_mistyped_fields(method.method(), Bytes::copy_from_slice(request))
+        inspect_request(method.method(), Bytes::copy_from_slice(request)).0
     }
 
     #[test]

@@ -32,7 +32,7 @@ pub struct KeyRevision {
 }
 
 impl KeyRevision {
-    pub fn tombstone(modified: Revision, location: Location) -> Self {
+    pub(crate) fn tombstone(modified: Revision, location: Location) -> Self {
         KeyRevision { modified, created: 0, version: 0, location }
     }
 

@@ -116,7 +116,7 @@ impl Tree {
 
     /// Returns the totals of the keys in a range that are live at the end of revision `main`. It visits only the leaves
     /// that have changed since then, and the two at the ends of the range.
-    pub fn totals_at(&self, start: &[u8], end: KeyEnd<'_>, main: i64) -> Totals {
+    pub(crate) fn totals_at(&self, start: &[u8], end: KeyEnd<'_>, main: i64) -> Totals {
         let unchanged = |child: &Child| (child.newest <= main).then_some(child.sums.live);
         self.sum(start, end, unchanged, |entry| entry.at(main).as_ref().map(Totals::of).unwrap_or_default())
     }

@@ -19,7 +19,7 @@ pub use self::connection::Connection;
 use crate::socket::{Either, Socket, in_order};
 
 /// The maximum number of headers in a response.
-pub const HEADERS_MAX: usize = 100;
+pub(crate) const HEADERS_MAX: usize = 100;
 
 pub struct Request<'a> {
     pub method: &'a str,

@@ -6,7 +6,7 @@ use std::os::fd::{AsRawFd as _, RawFd};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Descriptors reserved for internal use (etcd's `reservedInternalFDNum`). The limit must be higher (H-17).
-pub const RESERVED: u64 = 150;
+pub(crate) const RESERVED: u64 = 150;
 
 /// The most descriptors withheld from clients: enough for 256 GiB of segments.
 const KEPT_MAX: u64 = 4_096;

@@ -285,13 +285,6 @@ impl Loose {
         }
     }
 
-    pub fn set_write_timeout(&self, timeout: Duration) -> io::Result<()> {
-        match self {
-            Loose::Tcp(stream) => stream.set_write_timeout(Some(timeout)),
-            Loose::Unix(stream) => stream.set_write_timeout(Some(timeout)),
-        }
-    }
-
     /// Duplicates the descriptor.
     pub fn try_clone(&self) -> io::Result<Loose> {
         Ok(match self {

@@ -223,11 +223,6 @@ impl Conditions {
 }
 
 impl Published {
-    /// Returns whether only a restart can make this member acknowledge writes again, and would lose nothing.
-    pub fn needs_restart(&self) -> bool {
-        self.timeless_conditions().any(|row| row.needs_restart)
-    }
-
     /// Returns whether this member must not serve keys, because it is fenced or another history may have superseded it.
     pub fn withholds_state(&self) -> bool {
         self.timeless_conditions().any(|row| row.withholds_keys)

@@ -159,7 +159,7 @@ pub fn marked(vfs: &dyn Vfs, member: &Path) -> io::Result<Vec<u32>> {
 }
 
 /// Removes the marker of `log`, which is trusted again or has been replaced.
-pub fn unmark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
+pub(crate) fn unmark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     if marked_in_place(vfs, member)? == Some(log) {
         mark_in_place(vfs, member, None)?;
     }

@@ -62,7 +62,7 @@ mod topology;
 mod transfers;
 
 pub use event::{Change, Effects, Event, EventBatch, Fatal, Proposal, Rejection, Reply, Ticket};
-pub use node::{Node, NodeConfig};
+pub use node::Node;
 pub use published::{MemberProgress, Published, SlowDisk};
 pub use retention::{Minimums, Unarchived};
 pub use topology::Duties;

@@ -56,7 +56,7 @@ use cetera_rng::Rng;
 use cetera_state::State;
 
 pub(crate) use self::config::Disk;
-pub use self::config::NodeConfig;
+pub(crate) use self::config::NodeConfig;
 use self::lending::Lending;
 use self::publish::{NodeStatus, VersionText, published_state};
 use self::space::Space;

@@ -58,7 +58,7 @@ pub use send::{SnapshotFiles, SnapshotSend};
 /// Maximum data bytes in one chunk. Small enough not to delay a heartbeat on the same link for long.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;
 /// Maximum number of files in a snapshot. A header that lists more is invalid.
-pub const FILES_MAX: usize = 1 << 16;
+pub(crate) const FILES_MAX: usize = 1 << 16;
 
 /// The reason that a snapshot was not received or installed. Its files are removed unless the transfer can resume.
 #[derive(Debug, thiserror::Error)]

@@ -24,7 +24,7 @@ use prost::encoding::{encode_varint, encoded_len_varint};
 pub const HEAD_BYTES: usize = 8;
 /// The maximum message size, as in etcd. Memory grows as bytes arrive, not with the declared length.
 pub const FRAME_BYTES_MAX: usize = 512 << 20;
-pub const ALIVE: [u8; HEAD_BYTES] = [0; HEAD_BYTES];
+pub(crate) const ALIVE: [u8; HEAD_BYTES] = [0; HEAD_BYTES];
 /// The most bytes that one compressed frame decodes to.
 pub(crate) const BLOCK_BYTES_MAX: usize = 256 << 10;
 const COMPRESSED: usize = 1 << 31;

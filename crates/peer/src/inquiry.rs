@@ -27,7 +27,7 @@ const YOUNG_ENTRIES_MAX: u64 = 1_000;
 
 /// Returns whether this member may have started on an emptied directory by mistake: it is alone, has never removed a
 /// member and holds almost no data.
-pub fn may_be_duplicate(published: &Published) -> bool {
+pub(crate) fn may_be_duplicate(published: &Published) -> bool {
     let is_young = published.applied_index < YOUNG_ENTRIES_MAX && !published.history.history.is_restored();
     let is_alone = published.members.iter().map(|member| member.id).eq([published.member_id]);
     is_young && is_alone && published.removed_members.is_empty()

@@ -122,7 +122,7 @@ impl GrpcProxy {
     }
 
     /// Like [`GrpcProxy::serve`], but serves only metrics and health checks, never gRPC.
-    pub async fn serve_metrics(&self, listener: impl Into<Accepting>, tls: Option<Tls>) {
+    pub(crate) async fn serve_metrics(&self, listener: impl Into<Accepting>, tls: Option<Tls>) {
         self.listen(listener.into(), tls, Serving::Pages).await;
     }
 

@@ -33,11 +33,11 @@ use crate::outbox::Outbox;
 pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of unacknowledged append messages to one follower. It covers a second of small writes, so that a
 /// follower with a slow disk keeps receiving entries. A window per follower limits the bytes.
-pub const INFLIGHT_MESSAGES_MAX: usize = 16_384;
+pub(crate) const INFLIGHT_MESSAGES_MAX: usize = 16_384;
 /// Uncommitted bytes above which the leader drops proposals.
-pub const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
 /// Maximum bytes of committed entries in one [`Ready`].
-pub const COMMITTED_BYTES_PER_READY_MAX: u64 = 16 << 20;
+pub(crate) const COMMITTED_BYTES_PER_READY_MAX: u64 = 16 << 20;
 
 /// Election timeouts without a leader after which a barred member campaigns anyway, because its log may be the only one
 /// that can win.

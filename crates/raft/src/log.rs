@@ -15,9 +15,9 @@ use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 
 /// Maximum number of applied entries kept in memory for followers; etcd's `snapshot-catchup-entries`.
-pub const KEEP_ENTRIES_MAX: usize = 5_000;
+pub(crate) const KEEP_ENTRIES_MAX: usize = 5_000;
 /// Maximum bytes of applied entries kept in memory for followers.
-pub const KEEP_BYTES_MAX: usize = 16 << 20;
+pub(crate) const KEEP_BYTES_MAX: usize = 16 << 20;
 /// Maximum memory for the entries of one disk read, unless a single entry is larger. A lagging member costs the leader
 /// about twice this: one read is in flight to it while the next is prepared.
 pub const FETCH_BYTES_MAX: usize = 2 << 20;
@@ -41,7 +41,7 @@ impl Default for Keep {
 
 /// Log entries `first..=last`, and the term of the entry before the first.
 #[derive(Debug)]
-pub struct MemoryLog {
+pub(crate) struct MemoryLog {
     hard_state: HardState,
     conf_state: ConfState,
     /// Index and term of the entry before `entries[0]`.
@@ -121,7 +121,7 @@ impl Terms {
         }
     }
 
-    pub fn forget_below(&mut self, index: u64) {
+    pub(crate) fn forget_below(&mut self, index: u64) {
         while self.0.get(1).is_some_and(|(first, _)| *first <= index) {
             self.0.pop_front();
         }

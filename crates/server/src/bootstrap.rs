@@ -115,7 +115,7 @@ pub struct Running {
 }
 
 impl Running {
-    pub fn proposer(&self, config: &Config) -> Proposer {
+    pub(crate) fn proposer(&self, config: &Config) -> Proposer {
         Proposer {
             node: self.handle.clone(),
             ids: Arc::clone(&self.ids),
@@ -385,7 +385,7 @@ pub(crate) fn unarchived_at_start() -> Unarchived {
 }
 
 /// Returns the feature level to request at startup. Only tests override the default.
-pub fn feature_level_wanted() -> u64 {
+pub(crate) fn feature_level_wanted() -> u64 {
     test_override("CETERA_TEST_FEATURE_LEVEL").unwrap_or(versions::FEATURE_LEVEL_WANTED)
 }
 

@@ -445,7 +445,7 @@ impl Member {
     }
 
     /// Transfers leadership if this member leads and another voter is connected.
-    pub fn hand_over(&self) {
+    pub(crate) fn hand_over(&self) {
         if !self.running.handle.has_ended() {
             shutdown::transfer_leadership(&self.running.handle, |member| {
                 self.running.handle.connected_since_ms(member)

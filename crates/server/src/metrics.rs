@@ -38,7 +38,7 @@ use cetera_services::status::Error;
 use cetera_services::{ClientCalls, Counts, WatchCounts};
 pub use front::FrontendCounters;
 
-pub static METRICS: Metrics = Metrics::new();
+pub(crate) static METRICS: Metrics = Metrics::new();
 
 #[derive(Debug)]
 pub struct Metrics {
@@ -125,7 +125,7 @@ impl Metrics {
         }
     }
 
-    pub fn wal_synced(&self, took: Duration) {
+    pub(crate) fn wal_synced(&self, took: Duration) {
         self.wal_fsync.observe(took);
     }
 
@@ -147,7 +147,7 @@ impl Metrics {
         self.probes.add(page, check, is_success);
     }
 
-    pub fn applied(&self, batch: &EventBatch) {
+    pub(crate) fn applied(&self, batch: &EventBatch) {
         let (mut puts, mut deletes, mut put_bytes) = (0, 0, 0);
         for event in &batch.events {
             match event.large.as_ref().map(|large| large.summary()) {
@@ -166,7 +166,7 @@ impl Metrics {
         self.put_bytes.fetch_add(put_bytes, Ordering::Relaxed);
     }
 
-    pub fn served(&self, counts: &Counts) {
+    pub(crate) fn served(&self, counts: &Counts) {
         let add = |counter: &AtomicU64, count: u64| {
             if count > 0 {
                 counter.fetch_add(count, Ordering::Relaxed);

@@ -79,7 +79,7 @@ pub struct NodeThreads {
 impl NodeThreads {
     /// Joins the node thread and returns its fatal error, if any. Helper threads keep running, so an exiting process
     /// need not wait for a checkpoint.
-    pub fn join_node(&mut self) -> Result<(), Fatal> {
+    pub(crate) fn join_node(&mut self) -> Result<(), Fatal> {
         match self.node.take().map(thread::JoinHandle::join) {
             None => Ok(()),
             Some(Ok(result)) => result,
@@ -104,7 +104,7 @@ impl NodeThreads {
     }
 
     /// Stops and joins the helper threads. The node thread must have exited.
-    pub fn join_helpers(&mut self) {
+    pub(crate) fn join_helpers(&mut self) {
         self.handle.release_node();
         self.log.end();
         for thread in self.helpers.drain(..) {

@@ -35,7 +35,7 @@ const SETTLED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The feature level requested at startup. It is 0 because a higher level prevents etcd members from joining; features
 /// raise the level on first use instead.
-pub const FEATURE_LEVEL_WANTED: u64 = 0;
+pub(crate) const FEATURE_LEVEL_WANTED: u64 = 0;
 
 /// Returns the body of `/version` (H-4).
 pub fn json(published: &Published) -> String {

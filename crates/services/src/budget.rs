@@ -84,7 +84,7 @@ impl Budget {
     }
 
     /// Reserves memory if there is room for it. An unused category has room for any amount, so no work waits forever.
-    pub fn try_charge(self: &Arc<Self>, category: Category, bytes: usize) -> Option<Charge> {
+    pub(crate) fn try_charge(self: &Arc<Self>, category: Category, bytes: usize) -> Option<Charge> {
         let used = self.used(category);
         (used == 0 || used.saturating_add(bytes) <= self.allowance(category)).then(|| self.charge(category, bytes))
     }

@@ -147,7 +147,7 @@ pub struct Part {
 }
 
 impl Part {
-    pub fn is_last(&self) -> bool {
+    pub(crate) fn is_last(&self) -> bool {
         self.offset + self.data.len() == self.message_len
     }
 }
@@ -335,14 +335,14 @@ impl Hub {
     }
 
     /// Opens a stream for a consumer that cannot accept partial messages. It receives a large revision as fragments.
-    pub fn open_internal(&mut self) -> StreamKey {
+    pub(crate) fn open_internal(&mut self) -> StreamKey {
         let stream = self.open();
         self.streams.at_mut(stream.0).is_internal = true;
         stream
     }
 
     /// Sets whether output is piling up. If so, each stream is handed less at a time, so that a stalled one holds less.
-    pub fn set_backlogged(&mut self, is_backlogged: bool) {
+    pub(crate) fn set_backlogged(&mut self, is_backlogged: bool) {
         self.is_backlogged = is_backlogged;
     }
 
@@ -356,7 +356,7 @@ impl Hub {
     }
 
     /// Returns the number of watchers on a stream.
-    pub fn watchers_of(&self, stream: StreamKey) -> usize {
+    pub(crate) fn watchers_of(&self, stream: StreamKey) -> usize {
         self.streams.at(stream.0).watchers.len()
     }
 

@@ -25,7 +25,7 @@ impl RequestIds {
         MARKER | (self.next.fetch_add(1, Ordering::Relaxed) & (MARKER - 1))
     }
 
-    pub fn next_lease_id(&self) -> i64 {
+    pub(crate) fn next_lease_id(&self) -> i64 {
         self.next_id() as i64
     }
 }

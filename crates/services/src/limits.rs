@@ -5,18 +5,18 @@
 //! nothing is *stalled*.
 
 /// The allowance for responses, even without a memory limit. More would not make any client faster.
-pub const RESPONSES_BYTES_MAX: usize = 128 << 20;
+pub(crate) const RESPONSES_BYTES_MAX: usize = 128 << 20;
 /// The same for requests, and for streams.
-pub const REQUESTS_BYTES_MAX: usize = 512 << 20;
+pub(crate) const REQUESTS_BYTES_MAX: usize = 512 << 20;
 /// The allowance of each category even when the process is over its limit.
 pub const ALLOWANCE_BYTES_MIN: usize = 4 << 20;
 /// The same for the state of watchers. It holds about 75,000 of them.
-pub const WATCHERS_BYTES_MIN: usize = 32 << 20;
+pub(crate) const WATCHERS_BYTES_MIN: usize = 32 << 20;
 /// 1/`HEADROOM_DIVISOR` of the limit stays free, for growth between two measurements and for the page cache.
-pub const HEADROOM_DIVISOR: usize = 5;
+pub(crate) const HEADROOM_DIVISOR: usize = 5;
 /// Requests get at most 1/`REQUESTS_DIVISOR` of the limit. They pass through several threads, and the allocator keeps
 /// what each of those has freed for a while.
-pub const REQUESTS_DIVISOR: usize = 2;
+pub(crate) const REQUESTS_DIVISOR: usize = 2;
 /// Room beyond an allowance. The services do not use it, so that scans cannot crowd out point reads.
 pub const RESERVE_BYTES: usize = 8 << 20;
 /// A connection may always hold this much for each purpose, so that small requests work while memory is low.
@@ -28,18 +28,18 @@ pub const ELEMENT_BYTES: usize = 1 << 10;
 pub const RECIPE_COPIES: usize = 14;
 
 /// The largest response that is encoded at once while memory is low.
-pub const LOW_INLINE_BYTES_MAX: u64 = 16 << 10;
+pub(crate) const LOW_INLINE_BYTES_MAX: u64 = 16 << 10;
 /// The memory for the parts of one client's large responses. A client with many responses gets smaller parts.
-pub const CLIENT_PARTS_BYTES_MAX: usize = 4 << 20;
-pub const LOW_PART_BYTES_MAX: usize = 64 << 10;
+pub(crate) const CLIENT_PARTS_BYTES_MAX: usize = 4 << 20;
+pub(crate) const LOW_PART_BYTES_MAX: usize = 64 << 10;
 /// The smallest part. Every client may have one, even if memory is exhausted, so that no client can block another.
-pub const PART_BYTES_MIN: usize = 16 << 10;
+pub(crate) const PART_BYTES_MIN: usize = 16 << 10;
 
 /// A thread's unsent stream output, above which the frontend applies backpressure and the hub hands each stream less at
 /// a time. A memory limit may lower it.
 pub const STREAM_OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The hub's threshold while memory is low. One healthy stream can have this much in flight.
-pub const LOW_WATCH_OUTPUT_BYTES_MAX: usize = 2 << 20;
+pub(crate) const LOW_WATCH_OUTPUT_BYTES_MAX: usize = 2 << 20;
 /// The hub's threshold for what one turn copies. Small responses are copied for each watcher.
 pub(crate) const TURN_WATCH_OUTPUT_BYTES_MAX: usize = 16 << 20;
 /// A thread's requests that are left unread because their clients are not reading responses. A memory limit may
@@ -53,7 +53,7 @@ pub const LOCAL_OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// The changes that wait for a busy thread. Older batches are dropped, and watchers catch up from the revision log.
 pub const MAILBOX_BYTES_MAX: usize = 64 << 20;
 /// The snapshots that one thread streams. Each pins a different state.
-pub const SNAPSHOTS_MAX: usize = 32;
+pub(crate) const SNAPSHOTS_MAX: usize = 32;
 
 /// The longest wait for earlier requests. Reading must resume, because they may depend on the client's window updates.
 pub const THROTTLE_MS: u64 = 1_000;
@@ -61,15 +61,15 @@ pub const THROTTLE_MS: u64 = 1_000;
 pub const LOW_CONNECTION_STALL_MS: u64 = 10_000;
 pub const LOW_PARTS_STALL_MS: u64 = 45_000;
 /// How long a large response may stall while its view is detached by a compaction, or memory is low.
-pub const RESPONSE_STALL_MS: u64 = 30_000;
+pub(crate) const RESPONSE_STALL_MS: u64 = 30_000;
 /// How long a response may stay detached.
-pub const DETACHED_MS: u64 = 600_000;
-pub const LOW_DETACHED_MS: u64 = 60_000;
+pub(crate) const DETACHED_MS: u64 = 600_000;
+pub(crate) const LOW_DETACHED_MS: u64 = 60_000;
 /// How long a snapshot may stall. The shorter time also applies at [`SNAPSHOTS_MAX`].
-pub const SNAPSHOT_STALL_MS: u64 = 300_000;
-pub const LOW_SNAPSHOT_STALL_MS: u64 = 30_000;
+pub(crate) const SNAPSHOT_STALL_MS: u64 = 300_000;
+pub(crate) const LOW_SNAPSHOT_STALL_MS: u64 = 30_000;
 /// How long a large revision stays available to slow watchers after it has been compacted. It pins disk space.
-pub const COMPACTED_REVISION_MS: u64 = 60_000;
+pub(crate) const COMPACTED_REVISION_MS: u64 = 60_000;
 
 const _: () = {
     // The node's limit on pending proposals is reached first.

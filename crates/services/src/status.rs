@@ -204,7 +204,7 @@ pub fn response_lost(cause: &str) -> Status {
 }
 
 /// Returns grpc-go's status for a method without a handler.
-pub fn unimplemented(method: &cetera_proto::services::Method) -> Status {
+pub(crate) fn unimplemented(method: &cetera_proto::services::Method) -> Status {
     other(Code::Unimplemented, format!("unknown method {} for service {}", method.name, method.service))
 }
 
@@ -218,7 +218,7 @@ pub(crate) fn malformed_request() -> Status {
 }
 
 /// Returns grpc-go's status for a malformed request of a streaming RPC.
-pub fn malformed_of_stream(_: &prost::DecodeError) -> Status {
+pub(crate) fn malformed_of_stream(_: &prost::DecodeError) -> Status {
     let text = "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
     other(Code::Internal, text)
 }

@@ -101,7 +101,7 @@ impl<S: Services> MemoryFrontend<S> {
     }
 
     /// Runs one turn of the services' pending work.
-    pub fn pending_turn(&mut self) {
+    pub(crate) fn pending_turn(&mut self) {
         let mut out = Vec::new();
         self.services.turn(&mut out);
         self.take(out);

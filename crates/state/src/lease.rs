@@ -15,7 +15,7 @@ use crate::auth::SortedKeys;
 use crate::error::ApplyError;
 use crate::hash::{Kind, fingerprint};
 
-pub const NO_LEASE: i64 = 0;
+pub(crate) const NO_LEASE: i64 = 0;
 
 /// The maximum TTL in seconds (L-3; etcd `MaxLeaseTTL`).
 pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
@@ -316,7 +316,7 @@ impl SortedKeys for LeaseTable {
 
 /// A snapshot of the table for a checkpoint. It is `Send` and shares unchanged shards with the table.
 #[derive(Clone, Debug)]
-pub struct LeaseSnapshot {
+pub(crate) struct LeaseSnapshot {
     shards: Vec<Arc<Shard>>,
 }
 

@@ -26,7 +26,7 @@ use crate::wal::SEGMENT_MAGIC;
 /// The format of a new directory.
 pub const FORMAT: u32 = 1;
 /// The format of a directory that may hold compressed data, and the newest that this release reads.
-pub const COMPRESSED_FORMAT: u32 = 2;
+pub(crate) const COMPRESSED_FORMAT: u32 = 2;
 /// Name of the file in `member` that records the format.
 pub const FORMAT_FILE: &str = "format";
 /// Name of the lock file, in `member` and in the directory of the write-ahead log.

@@ -61,7 +61,7 @@ pub use self::{
     reader::LogReader,
     record::{Location, RECORD_HEADER, Record},
     relocation::{Moved, Relocation},
-    rewrite::{Allowance, IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RemoveJob, RewriteDone, RewritePlan},
+    rewrite::{Allowance, IsLive, REWRITE_MAX_INPUT_BYTES, RemoveJob, RewriteDone, RewritePlan},
     salvage::{Salvaged, read_record, salvage_segment, scan_segment, search_segment},
     segment::SegmentInfo,
     sync::SyncJob,

@@ -90,7 +90,6 @@ pub use self::{
     inspect::{WalContents, WalIdentity},
     prepare::{PrepareJob, Prepared},
     reader::WalReader,
-    recycle::MAX_SPARES,
 };
 use self::{
     format::{BATCH_HEADER_BYTES, BatchHeader, Encoded, FLAG_FIRST, FLAG_OPEN, Position, SegmentHeader, header_bytes},
@@ -103,7 +102,7 @@ use crate::compression::{Compression, Part};
 use crate::vfs::{Vfs, is_disk_full};
 
 /// Maximum size of a segment, and therefore of a batch. Offsets are 32 bits wide.
-pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
+pub(crate) const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
 /// Space at the end of each segment that is reserved for a seal and the batches written by `open`, so that a member can
 /// start over 60 times on a full disk.

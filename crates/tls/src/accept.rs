@@ -16,9 +16,9 @@ use crate::verify::Check;
 use crate::{Identity, Tls, address, reason};
 
 /// The handshake timeout (etcd's `tlsHandshakeTimeout`).
-pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit on concurrent handshakes per thread; others wait. Each holds tens of kilobytes.
-pub const HANDSHAKES_MAX: usize = 1_024;
+pub(crate) const HANDSHAKES_MAX: usize = 1_024;
 /// The encrypted write buffer limit, sized so that one frontend batch needs only one write.
 const AHEAD_BYTES_MAX: usize = 320 << 10;
 

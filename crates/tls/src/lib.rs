@@ -23,7 +23,7 @@ mod suites;
 mod tls;
 mod watched;
 
-pub use accept::{Accepted, Acceptor, HANDSHAKE_TIMEOUT, HANDSHAKES_MAX};
+pub use accept::{Accepted, Acceptor};
 use cetera_pki::verify;
 pub use cetera_pki::{self as pki, Identity};
 pub use expiry::Expiry;

@@ -126,7 +126,7 @@ impl Archive {
     }
 
     /// Returns the highest revision that any timeline is known to have reached.
-    pub fn highest_revision(&self) -> i64 {
+    pub(crate) fn highest_revision(&self) -> i64 {
         self.highest_revision_before(u32::MAX)
     }
 

@@ -14,7 +14,7 @@ const TOMBSTONE: u8 = b't';
 const REVISION_BYTES: usize = 17;
 
 /// Encodes a revision as a key of 17 bytes, or 18 for a tombstone.
-pub fn record_key(revision: Revision, is_tombstone: bool) -> Vec<u8> {
+pub(crate) fn record_key(revision: Revision, is_tombstone: bool) -> Vec<u8> {
     let mut key = Vec::with_capacity(REVISION_BYTES + 1);
     key.extend_from_slice(&revision.main.to_be_bytes());
     key.push(SEPARATOR);

@@ -6,7 +6,7 @@ use crate::file::{Database, ReadAt, ReadError, WriteError};
 
 /// Maximum total size of the keys and values that [`Tables`] reads, in bytes, unless the database is larger. The entries
 /// of a sound database never exceed its size, so every snapshot that was written can be read.
-pub const TABLES_BYTES_MAX: usize = 256 << 20;
+pub(crate) const TABLES_BYTES_MAX: usize = 256 << 20;
 
 /// The contents of all buckets except `key`.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -4,7 +4,7 @@ use cetera_proto::raftpb::ConfState;
 use cetera_state::version::{DowngradeInfo, Version};
 use cetera_storage::revision::Revision;
 
-use super::record::parse_record_key;
+use super::record::{parse_record_key, record_key};
 use super::tables::TakeEntries as _;
 use super::*;
 use crate::file::{Database, Planner, ReadError, Writer};

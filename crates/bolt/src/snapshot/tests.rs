@@ -7,7 +7,7 @@ use cetera_storage::revlog::Record;
 
 use super::*;
 use crate::file::{Database, ReadError};
-use crate::schema::{Meta, Role, TABLES_BYTES_MAX, Tables};
+use crate::schema::{Meta, Role, Tables, tables::TABLES_BYTES_MAX};
 
 /// Builds a snapshot with random puts and deletes. Returns it with the number of live keys.
 fn snapshot(keys: u64, changes: i64) -> (Vec<u8>, u64) {

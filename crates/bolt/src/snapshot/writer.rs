@@ -8,7 +8,7 @@ use cetera_storage::revlog::Record;
 
 use super::sum::{SUM_BYTES, Summed};
 use crate::file::{self, WriteError};
-use crate::schema::{KEY, Tables, record_key, tables::TakeEntries};
+use crate::schema::{KEY, Tables, record::record_key, tables::TakeEntries};
 
 /// Computes the layout of a snapshot from the lengths of its records.
 pub struct Planner {

@@ -20,7 +20,7 @@ const fn gate(name: &'static str, stage: &'static str, default: bool, note: &'st
 }
 
 /// All gates, sorted by name.
-pub const GATES: &[Gate] = &[
+pub(crate) const GATES: &[Gate] = &[
     gate("CompactHashCheck", "ALPHA", false, "members always compare state hashes"),
     gate("FastLeaseKeepAlive", "BETA", true, "renewals never wait for the log to be applied"),
     gate("InitialCorruptCheck", "ALPHA", false, "members always compare state hashes"),

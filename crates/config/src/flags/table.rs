@@ -34,7 +34,7 @@ pub struct Section {
 }
 
 /// The heading of the flags that etcd does not have.
-pub const CETERA_ONLY: &str = "Cetera only";
+pub(crate) const CETERA_ONLY: &str = "Cetera only";
 
 /// All flags, in display order.
 pub const SECTIONS: &[Section] = &[

@@ -62,7 +62,7 @@ impl<'a> KeyEntry<'a> {
     }
 
     #[inline]
-    pub fn is_live(self) -> bool {
+    pub(crate) fn is_live(self) -> bool {
         !self.newest().is_tombstone()
     }
 
@@ -73,7 +73,7 @@ impl<'a> KeyEntry<'a> {
     }
 
     /// Iterates over the revisions at or before `main`, newest first. Finding the first takes O(log n).
-    pub fn revisions_at(self, main: i64) -> Revisions<'a> {
+    pub(crate) fn revisions_at(self, main: i64) -> Revisions<'a> {
         self.revisions().at_or_before(main)
     }
 
@@ -87,7 +87,7 @@ impl<'a> KeyEntry<'a> {
 
     /// Returns the newest revision at or before `main`, including tombstones.
     #[inline(always)]
-    pub fn revision_at(self, main: i64) -> Option<KeyRevision> {
+    pub(crate) fn revision_at(self, main: i64) -> Option<KeyRevision> {
         let newest = self.newest();
         if newest.modified.main <= main { Some(newest) } else { self.older_at(main) }
     }
@@ -104,14 +104,14 @@ impl<'a> KeyEntry<'a> {
 
     /// Returns the oldest revision at or before `watermark` that a compaction keeps, if any. All newer revisions are
     /// kept too. O(log n).
-    pub fn kept_from(self, watermark: i64) -> Option<Revision> {
+    pub(crate) fn kept_from(self, watermark: i64) -> Option<Revision> {
         let mut older = self.revisions_at(watermark);
         older.nth(kept_of(older.clone(), watermark).checked_sub(1)?).map(|revision| revision.modified)
     }
 
     /// Returns the revision at or before the watermark `compacted` that HashKV includes: the newest one if it is a put,
     /// unless there is a tombstone exactly at the watermark (etcd `keyIndex.keep`).
-    pub fn hashed_below(self, compacted: i64) -> Option<Revision> {
+    pub(crate) fn hashed_below(self, compacted: i64) -> Option<Revision> {
         let older = self.revisions_at(compacted);
         let newest = older.clone().next()?;
         let deleted_at_watermark = older.take_while(|r| r.modified.main == compacted).any(|r| r.is_tombstone());

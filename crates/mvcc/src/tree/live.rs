@@ -6,7 +6,7 @@ use super::{KeyEnd, Tree};
 
 impl Tree {
     /// Returns the first live key from `start` up to `end`. O(log n), because it skips subtrees without live keys.
-    pub fn next_live<'a>(&'a self, start: &[u8], end: KeyEnd<'_>) -> Option<KeyEntry<'a>> {
+    pub(crate) fn next_live<'a>(&'a self, start: &[u8], end: KeyEnd<'_>) -> Option<KeyEntry<'a>> {
         let found = first_live(&self.root.node, Some(start))?;
         match end {
             KeyEnd::Before(end) if found.key() >= end.into() => None,

@@ -329,7 +329,7 @@ impl Report {
     }
 
     /// Returns whether both processes are members of one cluster and history.
-    pub fn shares_history(&self, other: &Report) -> bool {
+    pub(crate) fn shares_history(&self, other: &Report) -> bool {
         ![self.phase(), other.phase()].contains(&Phase::Empty)
             && self.cluster_id == other.cluster_id
             && self.history().conflict_with(other.history()).is_none()

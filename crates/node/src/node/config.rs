@@ -14,7 +14,7 @@ use crate::topology::Duties;
 
 /// Settings that are fixed while a member runs.
 #[derive(Clone, Debug)]
-pub struct NodeConfig {
+pub(crate) struct NodeConfig {
     /// This member's ID (ID-1).
     pub member_id: u64,
     /// The cluster ID (ID-3).
@@ -59,7 +59,7 @@ impl NodeConfig {
     }
 
     /// Returns the request timeout in milliseconds (G-13).
-    pub fn request_timeout_ms(&self) -> u64 {
+    pub(crate) fn request_timeout_ms(&self) -> u64 {
         crate::limits::request_timeout_ms(self.election_ms)
     }
 

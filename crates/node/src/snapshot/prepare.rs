@@ -132,7 +132,7 @@ impl PreparedSnapshot {
     }
 
     /// Returns whether the snapshot replaces a fenced member's state, regardless of its log position.
-    pub fn is_resync(&self) -> bool {
+    pub(crate) fn is_resync(&self) -> bool {
         self.resync
     }
 

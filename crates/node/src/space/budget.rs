@@ -38,7 +38,7 @@ impl Budget {
     }
 
     /// Returns the part of `free` that optional files may use, such as garbage and interrupted snapshots.
-    pub fn spare(&self, free: u64) -> u64 {
+    pub(crate) fn spare(&self, free: u64) -> u64 {
         free.saturating_sub(self.reserve() + self.base)
     }
 

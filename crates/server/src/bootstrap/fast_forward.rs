@@ -31,7 +31,7 @@ impl FastForward {
         FastForward { until, election_ticks, tick: Duration::from_millis(config.heartbeat_ms) }
     }
 
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.until.is_none()
     }
 

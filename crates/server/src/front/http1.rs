@@ -76,7 +76,7 @@ pub(crate) fn full(bytes: impl Into<Bytes>) -> Body {
 }
 
 /// A pending response.
-pub type HttpFuture = Pin<Box<dyn Future<Output = Response<Body>>>>;
+pub(crate) type HttpFuture = Pin<Box<dyn Future<Output = Response<Body>>>>;
 
 /// Handles every request that is not a gRPC call. Each frontend thread has one.
 pub(crate) trait HttpService {

@@ -61,12 +61,12 @@ impl Bound {
     }
 
     /// Requires TLS.
-    pub fn secured(self, tls: Tls) -> Bound {
+    pub(crate) fn secured(self, tls: Tls) -> Bound {
         Bound { tls: Some(tls), accepts_plaintext: false, ..self }
     }
 
     /// Accepts TLS in addition to plaintext (H-21).
-    pub fn optionally_secured(self, tls: Tls) -> Bound {
+    pub(crate) fn optionally_secured(self, tls: Tls) -> Bound {
         Bound { tls: Some(tls), ..self }
     }
 

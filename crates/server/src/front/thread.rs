@@ -43,7 +43,7 @@ use crate::requests::RequestObserver;
 
 /// Input to a frontend thread from other threads.
 #[derive(Default)]
-pub struct Inbox {
+pub(crate) struct Inbox {
     waiting: Mutex<Waiting>,
     /// Set when `waiting` has changed, so that an idle pump can skip the lock.
     filled: AtomicBool,
@@ -121,7 +121,7 @@ impl Inbox {
 }
 
 #[derive(Clone, Debug)]
-pub struct FrontendOptions {
+pub(crate) struct FrontendOptions {
     /// Maximum number of threads, at least one.
     pub threads: usize,
     pub max_message_bytes: usize,
@@ -141,7 +141,7 @@ pub(crate) struct Handlers {
     pub(crate) memory: Arc<Budget>,
 }
 
-pub struct Frontends {
+pub(crate) struct Frontends {
     pool: Arc<Pool>,
     /// Never receives. It disconnects when all threads have exited.
     running: Receiver<()>,
@@ -149,7 +149,7 @@ pub struct Frontends {
 
 impl Frontends {
     /// Creates one inbox per thread. Register them with the node before starting the threads.
-    pub fn inboxes(threads: usize) -> Vec<Arc<Inbox>> {
+    pub(crate) fn inboxes(threads: usize) -> Vec<Arc<Inbox>> {
         (0..threads.max(1)).map(|_| Arc::default()).collect()
     }
 
@@ -177,7 +177,7 @@ impl Frontends {
     }
 
     /// Starts accepting on more listeners.
-    pub fn listen(&self, listeners: Vec<Bound>) {
+    pub(crate) fn listen(&self, listeners: Vec<Bound>) {
         if let Some(first) = self.pool.inboxes.first() {
             first.put(|waiting| waiting.listeners.extend(listeners));
         }
@@ -188,7 +188,7 @@ impl Frontends {
     }
 
     /// Ends streams, waits up to `grace` for unary calls, then stops (G-16).
-    pub fn stop(self, grace: Duration) {
+    pub(crate) fn stop(self, grace: Duration) {
         let threads = self.pool.close();
         self.pool.stop(Stop::Graceful);
         if self.running.recv_timeout(grace) == Err(RecvTimeoutError::Timeout) {

@@ -61,17 +61,17 @@ impl FrontendCounters {
         counters
     }
 
-    pub fn started(&self, method: &Method) {
+    pub(crate) fn started(&self, method: &Method) {
         self.methods[method.id as usize].started.add(1);
     }
 
     /// Counts the status that ended a call.
-    pub fn handled(&self, method: &Method, code: u32) {
+    pub(crate) fn handled(&self, method: &Method, code: u32) {
         self.methods[method.id as usize].handled[Code::from_number(code) as usize].add(1);
     }
 
     /// Records the latency of a call.
-    pub fn measured(&self, method: &Method, code: u32, took: Duration) {
+    pub(crate) fn measured(&self, method: &Method, code: u32, took: Duration) {
         self.methods[method.id as usize].took.add(took, is_success(method.id, Code::from_number(code)));
         if method.kind == Kind::Unary {
             self.took[latency::bucket(took)].add(1);
@@ -83,7 +83,7 @@ impl FrontendCounters {
         self.received_bytes.add(bytes as u64);
     }
 
-    pub fn sent(&self, method: &Method, messages: usize, bytes: usize) {
+    pub(crate) fn sent(&self, method: &Method, messages: usize, bytes: usize) {
         self.methods[method.id as usize].sent.add(messages as u64);
         self.sent_bytes.add(bytes as u64);
     }

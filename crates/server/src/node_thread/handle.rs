@@ -231,7 +231,7 @@ impl NodeHandle {
     /// The frontend subscribes and then reads the published state. The stepping thread publishes a change and then
     /// checks [`MailBox::wants_changes`]. The `published` lock orders the two, so the change is either in the state
     /// that the frontend reads or posted to its mailbox.
-    pub fn subscribe_changes(&self, frontend: u16, wanted: bool) {
+    pub(crate) fn subscribe_changes(&self, frontend: u16, wanted: bool) {
         let input = lock(&self.0.input);
         if let Some(at) = input.mailboxes.iter().position(|(number, _)| *number == frontend) {
             self.0.subscribers.fetch_max(at + 1, Ordering::Relaxed);
@@ -263,7 +263,7 @@ impl NodeHandle {
         &self.0.forecast
     }
 
-    pub fn is_removed(&self) -> bool {
+    pub(crate) fn is_removed(&self) -> bool {
         self.0.peers.is_removed() && !self.outlives_removal()
     }
 
@@ -276,7 +276,7 @@ impl NodeHandle {
     }
 
     /// Returns whether free disk space is below the reserve, so that writes that grow the store must be rejected.
-    pub fn disk_low(&self) -> bool {
+    pub(crate) fn disk_low(&self) -> bool {
         self.0.disk_low.load(Ordering::Acquire)
     }
 
@@ -300,7 +300,11 @@ impl NodeHandle {
     }
 
     /// Like [`NodeHandle::request`], but does not block the thread.
-    pub async fn request_async(&self, make_event: impl FnOnce(Ticket) -> Event, timeout: Duration) -> Option<Reply> {
+    pub(crate) async fn request_async(
+        &self,
+        make_event: impl FnOnce(Ticket) -> Event,
+        timeout: Duration,
+    ) -> Option<Reply> {
         let (sender, receiver) = oneshot::channel();
         let waiter = self.add_waiter(move |mail| drop(sender.send(mail)))?;
         self.send(make_event(waiter.ticket));
@@ -311,7 +315,12 @@ impl NodeHandle {
     }
 
     /// Like [`NodeHandle::run_job`], but blocks for the result.
-    pub fn run_job_blocking(&self, kind: WorkKind, work: Work, timeout: Duration) -> Option<Result<JobOutput, Status>> {
+    pub(crate) fn run_job_blocking(
+        &self,
+        kind: WorkKind,
+        work: Work,
+        timeout: Duration,
+    ) -> Option<Result<JobOutput, Status>> {
         match self.await_mail(|ticket| self.run_job(kind, ticket, work), timeout)? {
             Mail::Work(_, result) => Some(result),
             Mail::Reply(..) | Mail::Events(_) => None,
@@ -337,7 +346,7 @@ impl NodeHandle {
     }
 
     /// Returns since when `member` has been connected in both directions, on the [`cetera_net::clock::now_ms`] clock.
-    pub fn connected_since_ms(&self, member: u64) -> Option<u64> {
+    pub(crate) fn connected_since_ms(&self, member: u64) -> Option<u64> {
         // A member of another history holds connections but does not count toward a quorum.
         let is_foreign = self.published().history.conflicts.iter().any(|(other, _)| *other == member);
         self.0.peers.connected_since_ms(member).filter(|_| !is_foreign)
@@ -357,13 +366,13 @@ impl NodeHandle {
         lock(&self.0.blocking).ended
     }
 
-    pub fn wait_for_end(&self, timeout: Duration) {
+    pub(crate) fn wait_for_end(&self, timeout: Duration) {
         let blocking = lock(&self.0.blocking);
         drop(self.0.end.wait_timeout_while(blocking, timeout, |blocking| !blocking.ended));
     }
 
     /// Waits up to `timeout` for a new published state.
-    pub fn wait_for_change(&self, timeout: Duration) {
+    pub(crate) fn wait_for_change(&self, timeout: Duration) {
         let published = lock(&self.0.published);
         self.0.waiting.fetch_add(1, Ordering::Relaxed);
         // Callers recheck the state, so spurious and missed wake-ups are harmless.

@@ -91,7 +91,7 @@ impl Lookahead {
 impl Hub {
     /// Returns the records that suspended readers need, unless a load is in flight. Load them on another thread, and
     /// then call [`Hub::end_load`].
-    pub fn begin_load(&mut self) -> Option<Vec<Cold>> {
+    pub(crate) fn begin_load(&mut self) -> Option<Vec<Cold>> {
         if self.loads.queued.is_empty() || self.loads.in_flight.is_some() {
             return None;
         }
@@ -111,7 +111,7 @@ impl Hub {
     }
 
     /// Resumes the readers of the load in flight, whether or not it succeeded.
-    pub fn end_load(&mut self) {
+    pub(crate) fn end_load(&mut self) {
         self.loads.sample = None;
         let mut watchers = Vec::new();
         for reader in self.loads.in_flight.take().unwrap_or_default() {

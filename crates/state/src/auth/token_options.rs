@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 /// The default lifetime of a signed token (etcd `DefaultTTL`).
-pub const JWT_TTL_DEFAULT: Duration = Duration::from_secs(300);
+pub(crate) const JWT_TTL_DEFAULT: Duration = Duration::from_secs(300);
 
 /// The kind of token that a member issues.
 #[derive(Clone, Debug, Eq, PartialEq)]

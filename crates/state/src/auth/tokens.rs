@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The default lifetime of a token after its last use (etcd `simpleTokenTTLDefault`).
-pub const TTL_DEFAULT_MS: u64 = 300_000;
+pub(crate) const TTL_DEFAULT_MS: u64 = 300_000;
 /// Maximum number of stored tokens (about 150 MB). Beyond it, the least recently assigned or used token is evicted.
-pub const TOKENS_MAX: usize = 1 << 20;
+pub(crate) const TOKENS_MAX: usize = 1 << 20;
 
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 /// Number of random letters in a token.

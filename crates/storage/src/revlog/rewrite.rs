@@ -51,7 +51,7 @@ use crate::{
     vfs::{File, Vfs},
 };
 
-pub const REWRITE_MAX_SEGMENTS: usize = 4;
+pub(crate) const REWRITE_MAX_SEGMENTS: usize = 4;
 /// Maximum number of bytes that one rewrite reads, unless a single segment is larger.
 pub const REWRITE_MAX_INPUT_BYTES: u64 = 256 << 20;
 
@@ -265,7 +265,8 @@ impl RevLog {
     }
 
     /// Returns the IDs of the replaced segments whose files still exist.
-    pub fn retired(&self) -> Vec<u32> {
+    #[cfg(test)]
+    pub(crate) fn retired(&self) -> Vec<u32> {
         self.retired.iter().map(|retired| retired.segment.id).collect()
     }
 

@@ -104,7 +104,7 @@ impl MemoryVfs {
     }
 
     /// Stops the machine once [`MemoryVfs::ops`] reaches `ops`. The next mutating operation and all operations after it
-    /// fail ([`MemoryVfs::is_crash`]) and change nothing.
+    /// fail and change nothing.
     pub fn crash_after(&self, ops: u64) {
         lock(&self.disk).stop_after = Some(ops);
     }
@@ -115,7 +115,8 @@ impl MemoryVfs {
     }
 
     /// Returns whether `error` means that the simulated machine has stopped.
-    pub fn is_crash(error: &io::Error) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_crash(error: &io::Error) -> bool {
         error.get_ref().is_some_and(|inner| inner.is::<Crashed>())
     }
 
@@ -166,7 +167,8 @@ impl MemoryVfs {
     }
 
     /// Makes `sync_data` succeed without syncing, to check that crash tests detect missing syncs.
-    pub fn ignore_syncs(&self) {
+    #[cfg(test)]
+    pub(crate) fn ignore_syncs(&self) {
         lock(&self.disk).lying_syncs = true;
     }
 

@@ -6,6 +6,7 @@
 
 use cetera_rng::Rng;
 
+use super::recycle::MAX_SPARES;
 use super::{
     tests::{entry, options},
     *,

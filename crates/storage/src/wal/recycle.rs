@@ -4,7 +4,7 @@ use super::segment::{self, Fill, Segment, Spare};
 use super::{PrepareJob, Prepared, Wal, WalError};
 
 /// Maximum number of released segments kept for reuse, unless [`Wal::release_keeping`] asks for more.
-pub const MAX_SPARES: usize = 2;
+pub(crate) const MAX_SPARES: usize = 2;
 
 impl Wal {
     /// Recycles or removes the segments that contain only entries at or below `through`, which a durable checkpoint

@@ -1,5 +1,6 @@
 use cetera_rng::Rng;
 
+use super::recycle::MAX_SPARES;
 use super::*;
 use crate::vfs::{
     MemoryVfs, RealVfs,

@@ -1,6 +1,7 @@
 //! Tests that rewrites keep live records, reclaim the rest and do not affect readers.
 
 use super::*;
+use crate::revlog::rewrite::REWRITE_MAX_SEGMENTS;
 
 /// Runs one complete rewrite against an index of live records. Returns false if none was planned.
 fn rewrite_once(log: &mut RevLog, live: &mut History) -> bool {
