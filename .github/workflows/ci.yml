@@ -16,19 +16,21 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # `.ci/run --list` shows the steps of each group.
-        group: [static, rust, clients, simulator]
+        # `./scripts/test --TIER --list` shows the steps of each group. A pull request runs only the gate.
+        tier: ${{ fromJSON(github.event_name == 'pull_request' && '["all"]' || '["all", "long"]') }}
+        group: [static, rust, clients, system, simulator]
     runs-on: ubuntu-latest
-    timeout-minutes: 60
-    # Debian packages Chromium, and the chaos tests need the privileges to create network namespaces.
+    timeout-minutes: 90
+    # Debian packages Chromium, and the chaos tests need the privileges to create network namespaces. The process
+    # tests keep their files in /dev/shm.
     container:
       image: rust:1.100-trixie
-      options: --privileged --init
+      options: --privileged --init --tmpfs /dev/shm:exec,size=8g
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-          # The API check builds the last release.
+          # The API and upgrade checks build the last release.
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
       - run: rustup component add clippy rustfmt
@@ -40,7 +42,7 @@ jobs:
           generate-run-shell: false
       - uses: Swatinem/rust-cache@v2
         with:
-          key: ${{ matrix.group }}
+          key: ${{ matrix.tier }}-${{ matrix.group }}
           cache-on-failure: true
       # The scripts name each cached tool after its version, so an older cache is still useful.
       - uses: actions/cache@v4
@@ -50,15 +52,15 @@ jobs:
             ~/.cache/go-build
             ~/go/pkg/mod
             ~/.npm
-          key: tools-${{ matrix.group }}-${{ hashFiles('scripts/*', 'xtask/src/api*', '**/go.sum', '**/package-lock.json') }}
-          restore-keys: tools-${{ matrix.group }}-
-      - run: .ci/run ${{ matrix.group }}
+          key: tools-${{ matrix.tier }}-${{ matrix.group }}-${{ hashFiles('scripts/*', 'xtask/src/api*', '**/go.sum', '**/package-lock.json') }}
+          restore-keys: tools-${{ matrix.tier }}-${{ matrix.group }}-
+      - run: ./scripts/test --${{ matrix.tier }} ${{ matrix.group }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: logs-${{ matrix.group }}
+          name: logs-${{ matrix.tier }}-${{ matrix.group }}
           path: |
-            target/steps/all/*.log
+            target/steps/*/*.log
             target/sim-*.trace
 
   portability:

@@ -1,4 +1,4 @@
-"""Lints and renders the Helm chart with several sets of values. scripts/lint runs this with helm and promtool."""
+"""Lints and renders the Helm chart with several sets of values. scripts/tests/chart installs its tools."""
 
 import copy
 import json

@@ -66,10 +66,12 @@ mod tests {
     }
 
     #[test]
-    fn the_hosted_workflow_runs_every_step_of_the_gate() {
+    fn the_hosted_workflow_runs_every_step_of_the_gate_and_the_long_tier() {
         let workflow = include_str!("../../.github/workflows/ci.yml");
         let groups = workflow.lines().find_map(|line| line.trim().strip_prefix("group: [")).expect("a job matrix");
         let groups: Vec<_> = groups.trim_end_matches(']').split(", ").collect();
-        assert_eq!(gate::ALL.select(&groups).expect("known groups").len(), gate::ALL.steps.len());
+        for tier in [gate::ALL, long::TIER] {
+            assert_eq!(tier.select(&groups).expect("known groups").len(), tier.steps.len(), "{}", tier.name);
+        }
     }
 }
