@@ -56,7 +56,7 @@ scenarios! {
     data::every_member_is_restored_with_default_flags: ClusterConflict;
     data::a_member_is_fenced_during_a_migration: Migrating, FencedMigrating;
     disks::the_only_disk_fails: DiskSlow, DiskHung, NoQuorum, LogFull, LogFailed;
-    disks::one_or_all_disks_fail: DiskFullAlone, DiskFull, DiskStalled, DiskHung, NoQuorum;
+    disks::one_of_three_disks_fails: DiskFullAlone, DiskStalled;
     disks::a_member_has_no_room_to_follow: DiskBehind, SnapshotSpace;
     links::a_link_fails: MemberUnchecked, LinkDown, CutOff, Unsettled, LinkStalled, Stale, MemberBehind, Fenced;
     members::five_members_fit_one_screen_and_lose_their_quorum: MemberDown, NoLeader, NoQuorum;

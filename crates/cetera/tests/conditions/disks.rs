@@ -52,26 +52,20 @@ pub(super) fn the_only_disk_fails(trial: &mut Trial) {
     trial.clears(member.start(), &[C::LogFailed, C::NoQuorum]);
 }
 
-pub(super) fn one_or_all_disks_fail(trial: &mut Trial) {
+pub(super) fn one_of_three_disks_fails(trial: &mut Trial) {
     let cluster = start(3, &[]);
-    let set_all = |faults| cluster.iter().for_each(|member| set_faults(member, faults));
     let member = &cluster[(cluster.leader() + 1) % 3];
     trial.clears(member, &[C::Unsettled]);
     set_faults(member, "no_free_space 1");
     trial.shows(member, &[C::DiskFullAlone]);
-    set_all("no_free_space 1");
-    trial.shows(member, &[C::DiskFull]);
-    set_all(RECOVER);
-    trial.clears(member, &[C::DiskFullAlone, C::DiskFull]);
+    set_faults(member, RECOVER);
+    trial.clears(member, &[C::DiskFullAlone]);
 
     set_faults(member, HANG);
     let status = trial.shows(member, &[C::DiskStalled]).status;
     assert_eq!(status["failures_tolerated"], 0, "{status}");
-    set_all(HANG);
-    write_until_affected(member);
-    cluster.iter().for_each(|member| _ = trial.shows(member, &[C::DiskHung, C::NoQuorum]));
-    set_all(RECOVER);
-    trial.clears(member, &[C::DiskStalled, C::DiskHung, C::NoQuorum]);
+    set_faults(member, RECOVER);
+    trial.clears(member, &[C::DiskStalled]);
 }
 
 pub(super) fn a_member_has_no_room_to_follow(trial: &mut Trial) {

@@ -34,36 +34,6 @@ fn assert_rejects_requests(member: &Member) {
     assert!(!error.is_empty() && !member.log().contains("ready to serve client requests"));
 }
 
-#[test]
-#[ignore = "slow: run ./scripts/test --long"]
-fn a_member_that_is_restored_alone_keeps_its_data_until_the_others_are_restored() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let (cluster, snapshot) = (three(&[]), dir.path().join("snapshot.db"));
-    cluster.start_all().settle();
-    save_and_delete(&cluster[0], &snapshot);
-    cluster.kill_all();
-
-    restore(&snapshot, &cluster[0]);
-    let restored = cluster[0].start();
-    restored.await_log("starting local member");
-    let empty = [&cluster[1], &cluster[2]].map(|member| {
-        member.wipe();
-        member.start()
-    });
-    assert_rejects_requests(restored);
-    for member in &empty {
-        member.await_log(CONFLICT);
-    }
-    empty.into_iter().for_each(Member::kill);
-
-    for member in empty {
-        restore(&snapshot, member);
-        member.start();
-    }
-    cluster.settle();
-    cluster.iter().for_each(assert_restored);
-}
-
 /// The old cluster removed an initial member, whose ID the restore brings back. That removal must not stop the restored
 /// member.
 #[test]

@@ -85,18 +85,6 @@ fn writes_resume_if_the_leaders_path_drops_large_packets() {
 
 #[test]
 #[ignore = "slow: run ./scripts/test --long"]
-fn no_member_looks_healthy_if_every_path_drops_large_packets() {
-    let sites = Sites::start();
-    (0..2).for_each(|at| sites.network.change(at, &[at + 1, 2], |link| link.bytes_max = Some(1_400)));
-    for at in 0..2 {
-        sites.await_status(at, &format!("and {} is the leader", sites.cluster[at].name()));
-        sites.cluster[at].ctl(&["--command-timeout=1s", "put", "key", &"x".repeat(4 << 10)]).expect_err("lost");
-    }
-    sites.await_status(2, "is not available: log entries do not get through");
-}
-
-#[test]
-#[ignore = "slow: run ./scripts/test --long"]
 fn the_member_that_reaches_both_others_leads_despite_its_priority() {
     let sites = Sites::start();
     sites.network.change(0, &[1], |link| link.bytes_max = Some(0));

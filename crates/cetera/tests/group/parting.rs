@@ -27,8 +27,15 @@ fn syncs(member: &Member) -> u64 {
     count.expect("a metric").parse().expect("a number")
 }
 
+fn await_only_peer_port(removed: &Member) {
+    removed.await_log("waiting for the other members to confirm");
+    removed.await_log("stopped serving client requests");
+    TcpStream::connect(removed.address()).expect_err("its clients are to find another member");
+    TcpStream::connect(&removed.launch.place.peer).expect("the other one still needs it");
+}
+
 /// `None` if it has to be tried anew.
-fn the_other_goes_on(restarts: bool) -> Option<()> {
+fn the_other_goes_on() -> Option<()> {
     let mut cluster = named(&["one", "two"], &["--strict-reconfig-check=false"]);
     cluster.iter_mut().for_each(enable_faults);
     cluster.start_all().iter().for_each(|member| _ = member.await_log("set initial cluster version"));
@@ -62,15 +69,10 @@ fn the_other_goes_on(restarts: bool) -> Option<()> {
     let puts = ask(&["put", "more", "value", "--command-timeout=2s"]);
     removes.join().expect("no panic").ok()?;
     slow(leader, Duration::ZERO);
-    if restarts {
-        // In order, so that its disk knows that it was removed.
-        leader.stop();
-        leader.start();
-    }
-    leader.await_log("waiting for the other members to confirm");
-    leader.await_log("stopped serving client requests");
-    TcpStream::connect(leader.address()).expect_err("its clients are to find another member");
-    TcpStream::connect(&leader.launch.place.peer).expect("the other one still needs it");
+    await_only_peer_port(leader);
+    // In order, so that its disk knows that it was removed.
+    leader.stop();
+    await_only_peer_port(leader.start());
     other.start().await_ready();
     other.ok(&["put", "alone", "value"]);
     assert_eq!(other.ok(&["member", "list"]).lines().count(), 1);
@@ -84,8 +86,6 @@ fn the_other_goes_on(restarts: bool) -> Option<()> {
 
 #[test]
 #[ignore = "slow: run ./scripts/test --long"]
-fn the_last_of_two_members_leads_even_if_it_missed_the_removal_commit() {
-    for restarts in [false, true] {
-        assert!((0..ATTEMPTS).any(|_| the_other_goes_on(restarts).is_some()), "restarts: {restarts}");
-    }
+fn a_removed_member_serves_only_its_peer_until_the_peer_knows_of_the_removal() {
+    assert!((0..ATTEMPTS).any(|_| the_other_goes_on().is_some()));
 }

@@ -1,7 +1,5 @@
 //! a quota is used up, room is made, and writing goes on.
 
-use std::time::Instant;
-
 use cetera_testbed::wait::retry;
 
 use crate::ctl::{Ctl as _, ctl};
@@ -30,25 +28,6 @@ fn make_room(endpoint: &str, keys: usize) {
     let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
     let revision = status[0]["Status"]["header"]["revision"].to_string();
     ctl(endpoint, &["compact", &revision]).expect("compactions go on");
-}
-
-#[test]
-fn writes_resume_automatically_once_space_is_freed() {
-    let cluster = three(&[QUOTA]);
-    cluster.start_all().settle();
-    let keys = fill(cluster[0].address());
-    cluster[1].await_output(&["alarm", "list"], |printed| printed.contains("NOSPACE"));
-    for member in cluster.iter() {
-        let error = member.ctl(&["put", "small", "value"]).expect_err("the alarm is everybody's");
-        assert!(error.contains(FULL), "{error}");
-    }
-    make_room(cluster[0].address(), keys);
-    let began = Instant::now();
-    for member in cluster.iter() {
-        retry(&[FULL], || member.ctl(&["put", "small", "value"]));
-    }
-    println!("written again after {:?}", began.elapsed());
-    assert_eq!(cluster[2].ctl(&["alarm", "list"]), Ok(String::new()));
 }
 
 /// etcd's ritual. Another member, which need not wait, tells how long is long enough.

@@ -5,7 +5,7 @@ use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeA
 use cetera_state::ApplyError;
 use cetera_state::member::MemberChange;
 
-use crate::group::harness::Cluster;
+use crate::group::harness::{Cluster, seconds};
 
 fn done(cluster: &mut Cluster, at: usize, slot: u64) -> Result<MemberChange, ApplyError> {
     match cluster.reply(at, slot) {
@@ -196,6 +196,40 @@ fn removing_the_leader_of_two_members_elects_the_other_immediately() {
     let write = cluster.put(other, "a", "1");
     cluster.settle();
     assert!(matches!(cluster.reply(other, write), Some(Reply::Applied(Ok(_)))));
+}
+
+#[test]
+fn the_last_of_two_members_leads_even_if_it_missed_the_removal_commit() {
+    for restarts in [false, true] {
+        let mut cluster = Cluster::new(2);
+        let leader = cluster.elect(None);
+        let other = 1 - leader;
+        cluster.tick(seconds(2));
+        // The other member acknowledges the removal, and crashes before the leader's sync commits it.
+        cluster.hosts[leader].stalled = true;
+        let removal = cluster.change(leader, ConfChangeRemoveNode, leader, false);
+        cluster.settle();
+        cluster.crash(other);
+        // The removed member has the longer log.
+        cluster.put(leader, "more", "value");
+        cluster.resume_disk(leader);
+        cluster.tick(2);
+        assert_eq!(done(&mut cluster, leader, removal), Ok(MemberChange::Removed(leader as u64 + 1)));
+        if restarts {
+            cluster.stop(leader);
+            cluster.start(leader);
+            cluster.tick(2);
+        }
+        assert!(cluster.published(leader).removed);
+
+        cluster.start(other);
+        assert_eq!(cluster.published(other).members.len(), 2);
+        assert_eq!(cluster.elect(Some(leader)), other);
+        let write = cluster.put(other, "alone", "value");
+        cluster.tick(2);
+        assert!(matches!(cluster.reply(other, write), Some(Reply::Applied(Ok(_)))), "restarts: {restarts}");
+        assert_eq!(cluster.published(other).members.len(), 1);
+    }
 }
 
 #[test]

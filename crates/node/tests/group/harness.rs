@@ -1,13 +1,15 @@
 //! Several whole members in one thread, joined by a queue of messages that the test delivers, holds back or loses.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cetera_node::auto::{Status, Survey};
 use cetera_node::event::{Change, Effects, Event, EventBatch, Proposal, Renewal, Reply, Ticket};
 use cetera_node::job::{Job, Lane};
 use cetera_node::limits;
+use cetera_node::links::is_bulk;
 use cetera_node::recovery::{self, Opened, Report, Start, StartError};
 use cetera_node::snapshot::{SnapshotError, SnapshotReceiver, SnapshotSend};
 use cetera_node::{Node, Published};
@@ -31,6 +33,7 @@ pub(crate) const TICK_MS: u64 = 100;
 pub(crate) const ELECTION_MS: u64 = 10 * TICK_MS;
 /// How long a request may take.
 pub(crate) const REQUEST_TICKS: usize = ((5_000 + 2 * ELECTION_MS) / TICK_MS) as usize;
+const MTU: usize = 1_400;
 const DIR: &str = "/data";
 const COLD_KEY: &str = "cold";
 
@@ -81,6 +84,8 @@ pub(crate) struct Cluster {
     pub(crate) queue: VecDeque<PeerMessage>,
     /// Links (from, to) that lose everything.
     pub(crate) cut: BTreeSet<(usize, usize)>,
+    /// Links (from, to) that drop large packets, and whether one has blocked their connection for log entries.
+    pub(crate) narrow: BTreeMap<(usize, usize), bool>,
     /// What is written over in the entries that reach a member: (member, these bytes, those).
     pub(crate) tamper: Option<(usize, &'static [u8], &'static [u8])>,
     /// This member receives no state reports.
@@ -173,6 +178,7 @@ impl Cluster {
             now_ms: 0,
             queue: VecDeque::new(),
             cut: BTreeSet::new(),
+            narrow: BTreeMap::new(),
             tamper: None,
             misses_reports: None,
             etcd_member: None,
@@ -358,6 +364,15 @@ impl Cluster {
 
     pub(crate) fn published(&self, at: usize) -> Arc<Published> {
         self.node(at).published()
+    }
+
+    /// Returns the status at a member that gets a report from every running member.
+    pub(crate) fn status(&self, at: usize) -> Status {
+        let mut survey = Survey::default();
+        for other in (0..self.hosts.len()).filter(|other| *other != at && self.is_up(*other)) {
+            survey.insert(member(other).peer_urls.remove(0), Ok(self.node(other).report()));
+        }
+        Status::of(&self.node(at).report(), &survey)
     }
 
     pub(crate) fn is_up(&self, at: usize) -> bool {
@@ -547,6 +562,12 @@ impl Cluster {
             write_over(&mut message, from, to);
         }
         let (from, to) = (message.from as usize - 1, message.to as usize - 1);
+        if let Some(is_blocked) = self.narrow.get_mut(&(from, to)).filter(|_| is_bulk(&message)) {
+            *is_blocked |= message.encoded_len() > MTU;
+            if *is_blocked {
+                return true;
+            }
+        }
         let is_etcd = self.etcd_member.is_some_and(|at| at == from || at == to);
         if (is_etcd || self.misses_reports == Some(to)) && matches!(message.body, Some(Body::StateReport(_))) {
             return true;

@@ -208,6 +208,8 @@ fn empty_initial_members_do_not_outvote_a_restored_one() {
     cluster.start(0);
     run_unfenced(&mut cluster);
     assert_eq!((cluster.leader(), isolated(&cluster), keys(&cluster, 0)), (None, vec![0, 1, 2], vec!["a"]));
+    assert!(cluster.published(0).withholds_state());
+    assert_eq!([1, 2].map(|at| conflicts(&cluster, at)), [[(1, Conflict::Origin)]; 2]);
 
     for at in [1, 2] {
         cluster.restore(at, "a");
@@ -215,6 +217,7 @@ fn empty_initial_members_do_not_outvote_a_restored_one() {
     }
     serve(&mut cluster, &[0, 1, 2], "b");
     assert_eq!((isolated(&cluster), conflicts(&cluster, 0)), (vec![], vec![]));
+    assert!((0..3).all(|at| keys(&cluster, at) == ["a", "b"] && !cluster.published(at).withholds_state()));
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Tests the choice of the leader. The simulator's `--networks` mode adds delays, thin links and read replicas.
 
 use cetera_node::Duties;
-use cetera_node::event::Event;
+use cetera_node::conditions::Condition;
+use cetera_node::event::{Event, Reply};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType;
 
@@ -90,6 +91,22 @@ fn a_new_leader_with_a_stalled_link_gives_distant_voters_time_to_respond() {
     assert_eq!((cluster.leader(), cluster.published(new).term), (Some(new), term + 1));
     run(&mut cluster, seconds(3), &distant);
     assert!(cluster.published(old).term > term + 1, "it hands over if they never respond");
+}
+
+#[test]
+fn no_member_looks_healthy_if_every_path_drops_large_packets() {
+    let mut cluster = with_priorities([0, -1, -2]);
+    cluster.narrow.extend([(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)].map(|link| (link, false)));
+    for at in 0..2 {
+        assert_eq!(cluster.leader(), Some(at));
+        let write = cluster.put(at, "key", &"x".repeat(4 << 10));
+        cluster.tick(seconds(10));
+        assert!(matches!(cluster.reply(at, write), Some(Reply::Rejected(_))), "member {at}");
+    }
+    for status in (0..3).map(|at| cluster.status(at)) {
+        assert!(status.summary.contains("is not available: log entries do not get through"), "{status:?}");
+        assert!(!status.is_healthy && status.findings.iter().any(|it| it.condition() == Some(Condition::LinkStalled)));
+    }
 }
 
 #[test]

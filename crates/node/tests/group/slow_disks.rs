@@ -1,12 +1,13 @@
 //! Tests that a cluster is as fast as its fastest majority, and stays safe and available on slow, hung or small disks.
 
+use cetera_node::conditions::{Condition, Conditions};
 use cetera_node::event::{Event, Reply, Ticket};
 use cetera_node::freshness::Stale;
 use cetera_node::limits;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::raftpb::ConfChangeType::ConfChangeAddLearnerNode;
 
-use crate::group::harness::{Cluster, ELECTION_MS, seconds};
+use crate::group::harness::{Cluster, ELECTION_MS, put, seconds};
 
 const LEASE: i64 = 9;
 const TTL: i64 = 5;
@@ -271,18 +272,60 @@ fn a_sole_member_is_current_as_soon_as_a_slow_start_ends() {
 fn a_sole_member_serves_renewals_and_reads_while_its_disk_hangs() {
     let (mut cluster, only) = started(Cluster::new(1));
     cluster.grant(only, LEASE, TTL);
+    cluster.propose(only, put("session", "alive", LEASE));
     cluster.hosts[only].stalled = true;
     let write = cluster.put(only, "key", "value");
     for _ in 0..12 {
         cluster.tick(seconds(1));
         assert_renews(&mut cluster, only);
         assert_reads(&mut cluster, only);
+        assert_eq!(cluster.value(only, "session"), Some(b"alive".to_vec()));
     }
     assert!(!is_applied(&mut cluster, only, write) && cluster.value(only, "key").is_none());
     cluster.resume_disk(only);
     cluster.tick(seconds(1));
     assert_renews(&mut cluster, only);
     assert_writes(&mut cluster, only, "after");
+}
+
+fn conditions(cluster: &Cluster, at: usize) -> Conditions {
+    Conditions::of(&cluster.published(at), cluster.now_ms)
+}
+
+#[test]
+fn an_idle_follower_with_a_hung_disk_is_not_ready() {
+    let (mut cluster, leader) = started(Cluster::new(3));
+    let hung = (leader + 1) % 3;
+    cluster.hosts[hung].stalled = true;
+    cluster.tick(seconds(12));
+    let reason = conditions(&cluster, hung).first(|row| row.readyz).map(|(_, reason)| reason);
+    assert!(reason.is_some_and(|it| it.contains("this member's disk hangs")), "{reason:?}");
+    assert!(!conditions(&cluster, hung).any(|row| row.needs_restart) && !cluster.status(hung).is_healthy);
+    assert_eq!([leader, (leader + 2) % 3].map(|at| conditions(&cluster, at)), [Conditions::default(); 2]);
+    cluster.resume_disk(hung);
+    cluster.tick(seconds(12));
+    assert_eq!(conditions(&cluster, hung), Conditions::default());
+}
+
+#[test]
+fn every_member_reports_an_outage_while_all_disks_hang() {
+    let (mut cluster, leader) = started(Cluster::new(3));
+    let first = (leader + 1) % 3;
+    cluster.hosts[first].stalled = true;
+    cluster.tick(seconds(12));
+    cluster.hosts.iter_mut().for_each(|host| host.stalled = true);
+    let write = cluster.put(first, "key", "value");
+    cluster.tick(seconds(12));
+    assert!(!is_applied(&mut cluster, first, write));
+    for at in 0..3 {
+        assert_eq!(conditions(&cluster, at).iter().collect::<Vec<_>>(), [Condition::DiskHung]);
+        let status = cluster.status(at);
+        let shows = |condition| status.findings.iter().any(|it| it.condition() == Some(condition));
+        assert!(!status.has_quorum && shows(Condition::DiskHung) && shows(Condition::NoQuorum), "{status:?}");
+    }
+    (0..3).for_each(|at| cluster.resume_disk(at));
+    cluster.tick(seconds(12));
+    assert!((0..3).all(|at| conditions(&cluster, at) == Conditions::default() && cluster.status(at).is_healthy));
 }
 
 /// Returns a cluster whose leader retains `count` values of `bytes` for an absent member, the leader and that member.
