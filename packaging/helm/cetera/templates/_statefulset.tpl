@@ -61,6 +61,8 @@ spec:
           command: [cetera]
           envFrom:
             - configMapRef: {name: {{ $name }}-members}
+            # Chart 0.1.0 recorded here that the cluster exists, which keeps empty members from creating another.
+            - configMapRef: {name: {{ $name }}-bootstrapped, optional: true}
             {{- with ($.Values.restore).existingSecret }}
             - secretRef: {name: {{ quote . }}, optional: true}
             {{- end }}
