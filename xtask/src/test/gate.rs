@@ -12,7 +12,7 @@ pub(super) const DEFAULT: Tier = Tier {
     steps: &[
         Step::new("build", Builds, || QUICK.compile()),
         Step::new("repository", Computes, check::repository),
-        Step::new("doc-tests", Builds, || doc_tests(&QUICK)).needs(BUILD),
+        Step::new("doc-tests", Alone, || doc_tests(&QUICK)).needs(BUILD),
         Step::new("parity", Waits, || parity(&QUICK)).needs(BUILD),
         Step::new("tutorial", Waits, || tutorial::rust_only(&QUICK)).needs(BUILD),
         Step::new("tests", Alone, quick_tests).needs(BUILD),
@@ -37,7 +37,7 @@ pub(super) const ALL: Tier = Tier {
         Step::new("core-tests", Computes, suites::core).group("rust").needs(BUILD),
         Step::new("sim-seeds", Computes, simulator::seeds).group("simulator").needs(&["sim-build"]),
         Step::new("sim-tests", Computes, simulator::test).group("simulator").needs(&["sim-build"]),
-        Step::new("doc-tests", Builds, || doc_tests(&GATE)).group("rust").needs(BUILD),
+        Step::new("doc-tests", Alone, || doc_tests(&GATE)).group("rust").needs(BUILD),
         Step::new("parity", Waits, || parity(&GATE)).group("rust").needs(BUILD),
         Step::new("tutorial", Waits, || tutorial::rust_only(&GATE)).group("clients").needs(BUILD),
         Step::new("examples", Waits, suites::examples).group("system").needs(&["build", "etcd"]),
