@@ -123,7 +123,9 @@ async fn find(session: &Session) -> Result<Value, String> {
         status = ask(session, &urls, list.header.map(|header| header.cluster_id), &mut errors).await.0;
     }
     let hint = match lacks_page {
-        true => "gRPC proxies and etcd have no such report, so name a Cetera member or use `endpoint health`",
+        true => {
+            "gRPC proxies, etcd and Cetera 0.1.0 have no such report, so name another member or use `endpoint health`"
+        }
         false => "check that a member is running, and that --endpoints has its scheme and its HTTP or metrics port",
     };
     status.ok_or_else(|| format!("no endpoint reported the cluster's status; {hint}\n  {}", errors.join("\n  ")))

@@ -186,7 +186,7 @@ impl Applicant {
         self.learn(&holders);
         self.needs_backup = false;
         let decided = match holders.iter().all(|(_, holder)| self.is_covered(holder)) {
-            true if self.plan.is_replica => Err(self.without_cluster(survey).to_owned()),
+            true if self.plan.is_replica => Err(self.without_cluster(survey)),
             true => self.bootstrap(survey, now_ms),
             false => self.join(&holders, survey),
         };
@@ -312,10 +312,13 @@ impl Applicant {
     }
 
     /// Explains why a read replica waits although no member has data.
-    fn without_cluster(&self, survey: &Survey) -> &'static str {
-        match self.plan.members.iter().any(|member| survey.of(&member.peer_urls) == Err(Silence::Etcd)) {
-            true => REPLICA_MIGRATING,
-            false => "It is a read replica, so it waits for a running cluster to join. Check --initial-cluster.",
+    fn without_cluster(&self, survey: &Survey) -> String {
+        if survey.too_old().next().is_some() {
+            format!("Its cluster runs a release older than {0}. Upgrade every member to {0} first.", OLDEST_PEER.name)
+        } else if self.plan.members.iter().any(|member| survey.of(&member.peer_urls) == Err(Silence::Etcd)) {
+            REPLICA_MIGRATING.to_owned()
+        } else {
+            "It is a read replica, so it waits for a running cluster to join. Check --initial-cluster.".to_owned()
         }
     }
 

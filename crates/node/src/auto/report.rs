@@ -291,6 +291,11 @@ impl Survey {
         matches!(self.of(urls), Err(Silence::Etcd | Silence::TooOld))
     }
 
+    /// Returns the URLs at which a release runs that is too old.
+    pub(super) fn too_old(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().filter(|(_, response)| **response == Err(Silence::TooOld)).map(|(url, _)| url)
+    }
+
     pub fn reports(&self) -> impl Iterator<Item = (&String, &Report)> + Clone {
         self.0.iter().filter_map(|(url, response)| Some((url, response.as_ref().ok()?)))
     }

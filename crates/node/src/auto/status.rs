@@ -106,7 +106,11 @@ impl Status {
                     is_down.then(|| about(Condition::MemberDown, member)).or_else(|| too_old(member, &survey));
                 MemberStatus::of(member, 0, report, &report.map_or_else(|| Vec::from_iter(absence), Report::problems))
             });
-            let refused = informed.members.iter().filter_map(|member| too_old(member, &survey)).collect();
+            let refused = match informed.members.is_empty() {
+                // A new member receives the member list only from a peer that it accepts.
+                true => survey.too_old().map(|url| Finding::about(Condition::MemberTooOld, url, 0)).collect(),
+                false => informed.members.iter().filter_map(|member| too_old(member, &survey)).collect(),
+            };
             Status {
                 summary,
                 findings: [findings, refused, forecasts].concat(),
@@ -432,8 +436,7 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
         let problem = match survey.of(&voter.peer_urls) {
             _ if holders.clone().any(|it| it.member_id == voter.id && it.is_lost) => "has lost its data directory",
             _ if reports.iter().any(|it| it.member_id == voter.id && it.shares_history(newest)) => return None,
-            Err(Silence::Etcd) => return None,
-            Err(Silence::TooOld) => "is refused, because its release is too old",
+            Err(Silence::Etcd | Silence::TooOld) => return None,
             Err(_) if holders.clone().any(|it| is_only_connected(it, voter, survey)) => return None,
             Err(_) => "is down or unreachable",
             Ok(report) if report.phase() == Phase::Empty => "has lost its data, and cannot rejoin without a quorum",
@@ -443,8 +446,8 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     };
     let mut findings: Vec<Finding> = voters.iter().filter_map(absence).map(outage).collect();
     findings.sort_by(|one, other| one.text.cmp(&other.text));
-    let (up, total) = (voters.len() - findings.len(), voters.len());
-    let refused = voters.iter().filter_map(|voter| too_old(voter, survey)).count();
+    let (running, total) = (voters.len() - findings.len(), voters.len());
+    let up = voters.iter().filter(|voter| absence(voter).is_none() && too_old(voter, survey).is_none()).count();
     findings.extend(problems);
     // A member that is behind does not name its leader.
     let follows = |it: &Report| {
@@ -493,12 +496,14 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     } else if up > total / 2 && has_etcd && holders.clone().all(has_no_log) {
         findings.push(ask_etcd());
         "Only the cluster's etcd members can tell whether it is available.".to_owned()
+    } else if up <= total / 2 && running > total / 2 || total == 0 && survey.too_old().next().is_some() {
+        // No data is lost, and the refused voters may be serving clients.
+        let (name, oldest) = (own.label(), OLDEST_PEER.name);
+        findings.push(outage(format!("Restart {name} on the other members' release, which opens its data.")));
+        format!("The cluster is not available through {name}: every member must be upgraded to {oldest} first.")
     } else if up > total / 2 || total == 0 {
         findings.push(outage("If that lasts, check the network between the members, and their disks.".to_owned()));
         "The cluster is not available: it is electing a leader.".to_owned()
-    } else if up + refused > total / 2 {
-        // No data is lost, and the refused voters may be serving clients.
-        format!("The cluster is not available through this member: it must be upgraded to {} first.", OLDEST_PEER.name)
     } else {
         if own.is_replica() && holders.clone().all(Report::is_replica) {
             let text = "This is the view of a read replica, which may only be cut off. Check the voters first.";
@@ -628,8 +633,12 @@ mod tests {
             ["ok", "member_too_old", "member_too_old"]
         );
         let details = status.details.concat();
-        assert!(details.contains("return them to their previous release") && !details.contains("lost"), "{details}");
+        assert!(details.contains("Restart m1 on the other members' release") && !details.contains("lost"), "{details}");
         assert!(!Status::is_majority_lost(&own, &survey));
+
+        let added = Status::of(&Report { members: Vec::new(), ..own }, &survey);
+        assert_eq!(added.summary, status.summary);
+        assert!(added.details.concat().contains("http://m2:1 runs a release older than 0.3.0"), "{added:?}");
     }
 
     #[test]

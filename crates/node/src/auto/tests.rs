@@ -553,8 +553,8 @@ fn a_conflict_is_decided_only_if_the_restored_backup_had_all_of_the_old_data() {
     }
 }
 
-fn sole_applicant() -> Applicant {
-    let plan = Plan {
+fn sole_plan() -> Plan {
+    Plan {
         members: vec![member(1)],
         own: member(1),
         cluster_id: CLUSTER,
@@ -563,8 +563,26 @@ fn sole_applicant() -> Applicant {
         was_removed: false,
         election_ms: 1,
         is_replica: false,
-    };
-    Applicant::new(plan, 1, 0)
+    }
+}
+
+fn sole_applicant() -> Applicant {
+    Applicant::new(sole_plan(), 1, 0)
+}
+
+#[test]
+fn a_replica_without_a_cluster_names_the_cause() {
+    for (silence, text) in [
+        (Silence::Unreachable, "Check --initial-cluster"),
+        (Silence::Etcd, "migration"),
+        (Silence::TooOld, "to 0.3.0 first"),
+    ] {
+        let plan = Plan { members: vec![member(1), member(2)], is_replica: true, ..sole_plan() };
+        let (mut applicant, mut survey) = (Applicant::new(plan, 1, 0), Survey::default());
+        survey.insert("http://m2".into(), Err(silence));
+        assert_eq!(applicant.decide(&survey, 10), Step::Wait);
+        assert!(applicant.report().problem.contains(text), "{}", applicant.report().problem);
+    }
 }
 
 #[test]

@@ -523,7 +523,7 @@ conditions! {
     },
     MemberTooOld = "member_too_old" => Row {
         message: "NAME runs a release older than OLDEST_PEER, so members with a release after OLDEST_PEER refuse it.",
-        remedy: "If those members have a quorum, upgrade it. Otherwise, return them to their previous release, and \
+        remedy: "If those members have a quorum, upgrade it. Otherwise, restart them on its release, and \
             upgrade the whole cluster to OLDEST_PEER first.",
         scope: Scope::Cluster,
         ..DEGRADING
