@@ -38,8 +38,10 @@ pub(crate) fn format() -> Result {
 
 pub(crate) fn clippy() -> Result {
     // In this profile, Clippy shares the build scripts and macros that the gate has compiled.
-    let clippy = ["clippy", "--profile", GATE.profile, "--workspace", "--all-targets", "--locked", "--quiet"];
-    shell::cargo(&[&clippy[..], &["--", "-D", "warnings"]].concat(), &[])
+    let clippy = ["clippy", "--profile", GATE.profile, "--locked", "--quiet"];
+    let run = |selection: [&str; 2]| shell::cargo(&[&clippy[..], &selection, &["--", "-D", "warnings"]].concat(), &[]);
+    // The workspace always enables the client's `tls` feature.
+    run(["--workspace", "--all-targets"]).and(run(["--package=cetera-etcd", "--no-default-features"]))
 }
 
 /// Runs the checks that compile nothing: contract rows, links, tutorial listings, module cycles, test files and purity.
