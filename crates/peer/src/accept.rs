@@ -50,8 +50,7 @@ use super::net::snapshot;
 use super::one_way::OneWay;
 use super::race::race;
 use super::receive::receive;
-use super::release::{Release, refusal};
-use super::remote::FEATURE_LEVEL_HEADER;
+use super::release::{FEATURE_LEVEL_HEADER, Release, refusal};
 
 /// The paths that the transport serves itself.
 pub const TRANSPORT_PATHS: [&str; 5] = [PATH, PROBING_PATH, PIPELINE_PATH, STREAM_PREFIX, SNAPSHOT_PATH];

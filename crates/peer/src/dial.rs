@@ -19,8 +19,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream, Join, WriteHalf};
 
 use super::compression;
 use super::kind::Kind;
-use super::release::Release;
-use super::remote::FEATURE_LEVEL_HEADER;
+use super::release::{FEATURE_LEVEL_HEADER, Release};
 use super::stream::{connect, look_up};
 use super::tunnel::{self, Inbound, OPEN_HEADER, RETURN_HEADER, Tunnels};
 

@@ -64,6 +64,7 @@ use cetera_node::snapshot::{SnapshotReceiver, SnapshotSend};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_state::member::Member;
 use cetera_tls::Tls;
+pub use release::FEATURE_LEVEL_HEADER;
 use tokio::sync::Notify;
 use tokio::task::LocalSet;
 

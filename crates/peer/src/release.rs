@@ -3,6 +3,9 @@
 use cetera_node::conditions::Condition;
 use cetera_state::version::OLDEST_PEER;
 
+/// Carries a member's highest supported feature level, in `/version` responses and in both halves of a handshake.
+pub const FEATURE_LEVEL_HEADER: &str = "x-cetera-feature-level";
+
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Release {
     /// There is no evidence, so the peer is accepted.

@@ -12,12 +12,11 @@ use cetera_state::member::{self, Member};
 use cetera_tls::Tls;
 
 use crate::dial::{HISTORY_HEADER, REASON_BYTES_MAX};
+use crate::release::FEATURE_LEVEL_HEADER;
 
 /// Enough for a list of a thousand members.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
-/// Carries a member's highest supported feature level, in `/version` responses and in both halves of a handshake.
-pub const FEATURE_LEVEL_HEADER: &str = "x-cetera-feature-level";
 /// The `/version` response header that is present while the member's cluster is migrating from etcd.
 pub const MIGRATING_HEADER: &str = "x-cetera-migrating";
 

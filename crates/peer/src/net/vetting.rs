@@ -20,8 +20,7 @@ use super::link::End;
 use crate::dial::{self, DialError, Dialled, Hello};
 use crate::kind::Kind;
 use crate::lock;
-use crate::release::{Release, refusal};
-use crate::remote::FEATURE_LEVEL_HEADER;
+use crate::release::{FEATURE_LEVEL_HEADER, Release, refusal};
 use crate::stream::look_up;
 
 /// Limits how long a query delays a new connection. It is less than the default read and write timeouts.

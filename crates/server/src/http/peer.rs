@@ -42,7 +42,7 @@ const HASH_WAIT: Duration = Duration::from_secs(60);
 const LEASE_WAIT: Duration = Duration::from_secs(1);
 
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
-/// [`cetera_peer::remote::FEATURE_LEVEL_HEADER`].
+/// [`cetera_peer::FEATURE_LEVEL_HEADER`].
 const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-cetera-feature-level");
 const PROTOBUF: &str = "application/protobuf";
 

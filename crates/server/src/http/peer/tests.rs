@@ -134,7 +134,7 @@ fn members_and_version_are_served_to_joiners() {
     assert_eq!((version.status, version.content_type.as_str()), (200, JSON));
     assert!(version.text().1.starts_with("{\"etcdserver\":\"3.7.5\",\"etcdcluster\":\"not_decided\""), "{version:?}");
     let response = member.endpoints.respond(&Request::builder().uri("/version").body(Bytes::new()).expect("a request"));
-    assert!(response.headers().contains_key(cetera_peer::remote::FEATURE_LEVEL_HEADER));
+    assert!(response.headers().contains_key(cetera_peer::FEATURE_LEVEL_HEADER));
     let downgrade = member.request("GET", "/downgrade/enabled", "");
     assert_eq!((downgrade.text(), downgrade.content_type.as_str()), ((200, "false"), "text/plain"));
     for (method, path) in
