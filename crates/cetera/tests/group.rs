@@ -221,7 +221,7 @@ fn force_new_cluster_lets_the_last_member_continue_alone() {
     let others = [cluster[0].start(), cluster[1].start()];
     for member in others {
         member.await_log("the member was removed from its cluster");
-        member.ctl(&["put", "side", "value"]).expect_err("a removed member takes nothing");
+        member.ctl(&["put", "side", "value", "--command-timeout=3s"]).expect_err("a removed member takes nothing");
     }
     for member in others {
         let (_, log) = member.await_exit();
