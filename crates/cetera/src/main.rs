@@ -12,8 +12,9 @@ mod dispatch;
 mod name_service;
 mod usage;
 
-use std::ffi::OsString;
+use std::ffi::{OsString, c_long};
 use std::path::Path;
+use std::sync::LazyLock;
 
 /// The server constantly frees small buffers on a different thread than the one that allocated them.
 #[global_allocator]
@@ -27,10 +28,21 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[used]
 static DISABLE_HUGE_PAGES: extern "C" fn() = cetera_server::memory::pages::disable_huge_pages;
 
+/// Returns free memory to the operating system. While memory `is_short`, the allocator also returns it as soon as it is
+/// freed, because a busy member frees tens of megabytes between two calls.
+fn purge(is_short: bool) {
+    const DELAY: mimalloc::sys::mi_option_t = mimalloc::sys::mi_option_purge_delay;
+    static USUAL_DELAY_MS: LazyLock<c_long> = LazyLock::new(|| mimalloc::option_get(DELAY));
+    let usual_delay_ms = *USUAL_DELAY_MS;
+    // Without a delay, this would skip the memory that is already waiting.
+    mimalloc::collect(is_short);
+    mimalloc::option_set(DELAY, if is_short { 0 } else { usual_delay_ms });
+}
+
 fn main() {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     name_service::use_built_in_sources();
-    cetera_server::memory::set_purge(mimalloc::collect);
+    cetera_server::memory::set_purge(purge);
     cetera_proxy::grpc::set_default_memory_limit(cetera_server::memory::cgroup_limit);
     cetera_config::set_commit(env!("CETERA_COMMIT"));
     let mut args: Vec<OsString> = std::env::args_os().collect();

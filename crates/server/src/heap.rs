@@ -12,8 +12,8 @@ pub(crate) static PURGE: OnceLock<fn(bool)> = OnceLock::new();
 /// How many times the size has become steady.
 static SETTLEMENTS: AtomicU32 = AtomicU32::new(0);
 
-/// Registers the function that makes the allocator return free memory to the operating system. If its argument is
-/// false, the allocator may keep recently freed memory.
+/// Registers the function that makes the allocator return free memory to the operating system. Its argument says
+/// whether memory is short. If not, the allocator may keep recently freed memory.
 pub fn set_purge(purge: fn(bool)) {
     PURGE.get_or_init(|| purge);
 }

@@ -30,6 +30,10 @@ const UNLIMITED_SAMPLE_INTERVAL: Duration = Duration::from_secs(3);
 /// The size is steady once this many samples in a row have changed by less than [`STEADY_BYTES`].
 const STEADY_SAMPLES: u64 = 5;
 const STEADY_BYTES: usize = 1 << 20;
+/// How much freed memory the allocator of a busy member can accumulate before the next samples.
+const SLACK_BYTES: usize = 64 << 20;
+/// How long memory counts as short afterward, because a purge lowers the size only until the next requests.
+const SHORTAGE_TIME: Duration = Duration::from_secs(2);
 /// How long the member's own data must fill the limit before the first warning.
 const WARNING_DELAY: Duration = Duration::from_secs(3);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -75,16 +79,26 @@ pub(crate) fn monitor(node: NodeHandle, limit: MemoryLimit) -> std::io::Result<J
     thread::Builder::new().name("cetera-memory".into()).spawn(move || run(&node, &budget))
 }
 
+/// Returns the size above which the allocator must keep no freed memory.
+fn shortage_bytes(limit: usize) -> usize {
+    limit.saturating_sub(SLACK_BYTES).clamp(limit / 2, limit - limit / 4)
+}
+
 fn run(node: &NodeHandle, budget: &Budget) {
     let limit = budget.limit().unwrap_or(usize::MAX);
     let mut warning = Warning::default();
-    let (mut bytes, mut steady_samples) = (0, 0);
+    let (mut bytes, mut steady_samples, mut short_at) = (0, 0, None);
     while !node.has_ended() {
+        let before = std::mem::replace(&mut bytes, anonymous_bytes().unwrap_or(0));
+        short_at = (bytes > shortage_bytes(limit)).then(Instant::now).or(short_at);
+        let is_short = short_at.is_some_and(|at| at.elapsed() < SHORTAGE_TIME);
         // The allocator purges only while it is in use, so an idle member would keep its peak size.
         if let Some(purge) = PURGE.get() {
-            purge(bytes > limit / 4 * 3);
+            purge(is_short);
         }
-        let before = std::mem::replace(&mut bytes, anonymous_bytes().unwrap_or(0));
+        if is_short {
+            bytes = anonymous_bytes().unwrap_or(bytes);
+        }
         steady_samples = if bytes.abs_diff(before) < STEADY_BYTES { steady_samples + 1 } else { 0 };
         if steady_samples == STEADY_SAMPLES {
             heap::settled();
@@ -130,6 +144,11 @@ impl Warning {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_limit_leaves_a_larger_share_to_the_allocator() {
+        assert_eq!([64, 128, 192, 1024].map(|limit| shortage_bytes(limit << 20) >> 20), [32, 64, 128, 768]);
+    }
 
     #[test]
     fn a_lasting_shortage_is_logged_once_a_minute() {
