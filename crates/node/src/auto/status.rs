@@ -480,6 +480,11 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     };
     let ask_etcd = || Finding::new(Condition::Migrating, CHECK_ETCD.to_owned());
     let stalls = describe_stalls(holders.clone());
+    // A new member knows no voters until a peer that it accepts has sent it the log.
+    let has_skipped_a_release = match total {
+        0 => survey.too_old().next().is_some(),
+        _ => up <= total / 2 && running > total / 2,
+    };
     let summary = if up > total / 2 && up - voters.iter().filter(is_impaired).count() <= total / 2 {
         findings.push(outage("No write can commit until a majority of the voting members works.".to_owned()));
         "The cluster is not available: too many of its voting members need attention.".to_owned()
@@ -496,7 +501,7 @@ fn without_quorum(own: &Report, reports: &[&Report], survey: &Survey) -> (String
     } else if up > total / 2 && has_etcd && holders.clone().all(has_no_log) {
         findings.push(ask_etcd());
         "Only the cluster's etcd members can tell whether it is available.".to_owned()
-    } else if up <= total / 2 && running > total / 2 || total == 0 && survey.too_old().next().is_some() {
+    } else if has_skipped_a_release {
         // No data is lost, and the refused voters may be serving clients.
         let (name, oldest) = (own.label(), OLDEST_PEER.name);
         findings.push(outage(format!("Restart {name} on the other members' release, which opens its data.")));
