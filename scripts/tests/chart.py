@@ -576,6 +576,10 @@ class Released(unittest.TestCase):
     def test_the_released_values_render(self) -> None:
         self.assertEqual(render(OWN_CERTIFICATE, values=self.values)[0]["metadata"]["namespace"], "ns")
 
+    def test_the_first_charts_marker_prevents_a_second_bootstrap(self) -> None:
+        container = find(render(), "StatefulSet")["spec"]["template"]["spec"]["containers"][0]
+        self.assertIn({"configMapRef": {"name": "cetera-bootstrapped", "optional": True}}, container["envFrom"])
+
     def test_newer_values_may_be_absent(self) -> None:
         """`helm upgrade --reuse-values` renders with the defaults of the chart that installed the release."""
         # Chart 0.1.0 lacked these.
