@@ -34,7 +34,7 @@ fn purge(is_short: bool) {
     const DELAY: mimalloc::sys::mi_option_t = mimalloc::sys::mi_option_purge_delay;
     static USUAL_DELAY_MS: LazyLock<c_long> = LazyLock::new(|| mimalloc::option_get(DELAY));
     let usual_delay_ms = *USUAL_DELAY_MS;
-    // Without a delay, this would skip the memory that is already waiting.
+    // Collect first, because the allocator skips its scheduled purges once the delay is zero.
     mimalloc::collect(is_short);
     mimalloc::option_set(DELAY, if is_short { 0 } else { usual_delay_ms });
 }

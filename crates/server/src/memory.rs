@@ -30,9 +30,9 @@ const UNLIMITED_SAMPLE_INTERVAL: Duration = Duration::from_secs(3);
 /// The size is steady once this many samples in a row have changed by less than [`STEADY_BYTES`].
 const STEADY_SAMPLES: u64 = 5;
 const STEADY_BYTES: usize = 1 << 20;
-/// How much freed memory the allocator of a busy member can accumulate before the next samples.
+/// How much freed memory the allocator of a busy member can accumulate before a sample detects it.
 const SLACK_BYTES: usize = 64 << 20;
-/// How long memory counts as short afterward, because a purge lowers the size only until the next requests.
+/// How long memory counts as short after a high sample. Under load, a purge lowers the size only briefly.
 const SHORTAGE_TIME: Duration = Duration::from_secs(2);
 /// How long the member's own data must fill the limit before the first warning.
 const WARNING_DELAY: Duration = Duration::from_secs(3);

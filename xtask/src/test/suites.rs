@@ -1,6 +1,6 @@
-//! Divides the Rust tests among the tiers, and runs them. Each test belongs to exactly one function.
+//! Divides the Rust tests among the tiers, and runs them. No test runs in two suites.
 //!
-//! The gate runs [`core`], [`quick`] and [`examples`]. `--long` runs the others.
+//! The gate runs [`core`], [`quick`] and [`examples`]. `--long` runs the others, except those in [`weekly`].
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;

@@ -70,7 +70,7 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// The room of a member that has reported none, as etcd never does.
+    /// The room of a member that has not reported its disk space. etcd never reports it.
     pub(crate) const UNKNOWN: Self = Self { put: UNLIMITED, delete: UNLIMITED, entry: UNLIMITED };
 
     /// Returns the room that a `quorum` of the `running` voters has, or that all have if they are fewer. The leader is
